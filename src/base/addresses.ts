@@ -57,7 +57,7 @@ export function ipToBytes(text: string): Buffer | undefined {
 /** 4 or 16 bytes as an IP address (an IPv4-mapped IPv6 address as IPv4); undefined for other lengths. */
 export function bytesToIp(bytes: Uint8Array): string | undefined {
   const at = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  if (at.length === 4) return at.join('.')
+  if (at.length === 4) return `${at[0]}.${at[1]}.${at[2]}.${at[3]}`
   if (at.length !== 16) return undefined
   if (at.subarray(0, 10).every((byte) => byte === 0) && at.readUInt16BE(10) === 0xffff) return at.subarray(12).join('.')
   const groups = Array.from({ length: 8 }, (_, index) => at.readUInt16BE(index * 2).toString(16))

@@ -4,6 +4,7 @@
  * Nothing outside base/ reads the process clock. Protocol cores take `now` as an argument; their drivers take a Clock,
  * so that simulations and tests run the same code on a clock that they move themselves.
  */
+import { Deadlines } from './deadlines.ts'
 
 /** A pending timer. `cancel()` may be called at any time and more than once. */
 export interface Timer {
@@ -116,8 +117,7 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
 /** A clock that stands still until `advance()` moves it; due timers run in the order of their deadlines. */
 export class ManualClock implements Clock {
   #now: number
-  #sequence = 0
-  readonly #timers = new Map<number, { at: number; period: number | null; task: () => void }>()
+  readonly #deadlines = new Deadlines()
   readonly #wallOffsetMs: number
 
   constructor(startMs = 0, wallMs = 1_700_000_000_000) {
@@ -134,37 +134,24 @@ export class ManualClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Timer {
-    return this.#add(delayMs, null, task)
+    return this.#deadlines.schedule(this.#now + Math.max(0, delayMs), task)
   }
 
   every(periodMs: number, task: () => void): Timer {
-    return this.#add(periodMs, periodMs, task)
-  }
-
-  #add(delayMs: number, period: number | null, task: () => void): Timer {
-    const id = ++this.#sequence
-    this.#timers.set(id, { at: this.#now + Math.max(0, delayMs), period, task })
-    return { cancel: () => this.#timers.delete(id) }
+    const again = () => {
+      next = this.after(periodMs, again)
+      task()
+    }
+    let next = this.after(periodMs, again)
+    return { cancel: () => next.cancel() }
   }
 
   /** Moves time forward by `ms`, running what falls due on the way. */
   advance(ms: number): void {
     const end = this.#now + ms
-    for (;;) {
-      let dueId = -1
-      let dueAt = Number.POSITIVE_INFINITY
-      for (const [id, timer] of this.#timers) {
-        if (timer.at <= end && timer.at < dueAt) {
-          dueId = id
-          dueAt = timer.at
-        }
-      }
-      const due = this.#timers.get(dueId)
-      if (!due) break
-      this.#now = Math.max(this.#now, due.at)
-      if (due.period === null) this.#timers.delete(dueId)
-      else due.at += due.period
-      due.task()
+    for (let dueMs = this.#deadlines.nextMs(); dueMs <= end; dueMs = this.#deadlines.nextMs()) {
+      this.#now = Math.max(this.#now, dueMs)
+      this.#deadlines.runDue(this.#now)
     }
     this.#now = end
   }

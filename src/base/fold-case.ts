@@ -8,5 +8,6 @@
 /** Returns the same text for all spellings of a name. Prefixes stay prefixes, because rules have these, too. */
 export function foldCase(name: string): string {
   // Sigma is the one letter whose lower case depends on its place in a word.
-  return name.toLowerCase().replaceAll('ς', 'σ')
+  const lower = name.toLowerCase()
+  return lower.includes('ς') ? lower.replaceAll('ς', 'σ') : lower
 }

@@ -20,6 +20,7 @@ export {
   type Timer,
   untilAborted,
 } from './clock.ts'
+export { type Deadline, Deadlines } from './deadlines.ts'
 export { formatDuration, type Nanoseconds, parseDuration, parseNanoseconds } from './durations.ts'
 export { environment } from './environment.ts'
 export { codeOf, type ErrorCode, type ErrorFacts, errorTable, HanseError, messageOf } from './errors.ts'
@@ -41,8 +42,9 @@ export { MadeInStretches } from './made-in-stretches.ts'
 export { MadeOnce } from './made-once.ts'
 export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
 export { type InNetworks, isNetwork, networksOf } from './networks.ts'
+export { onFirstUse } from './on-first-use.ts'
 export { Pause } from './pause.ts'
-export { ProcessUse } from './process-use.ts'
+export { busyShare, CORES, ProcessUse } from './process-use.ts'
 export { endWithUs, FirstBytes, type ProgramEnd, runProgram } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
 export { SharedBytes } from './shared-bytes.ts'

@@ -37,11 +37,14 @@ export class SampleSeries implements Series {
     this.labels = labels
   }
 
-  add(value: number): void {
-    this.#recent[this.count % RECENT_VALUES] = value
-    this.count++
-    this.sum += value
-    this.sumOfSquares += value * value
+  /** @param times - how often this value was measured */
+  add(value: number, times = 1): void {
+    for (let at = Math.max(0, times - RECENT_VALUES); at < times; at++) {
+      this.#recent[(this.count + at) % RECENT_VALUES] = value
+    }
+    this.count += times
+    this.sum += value * times
+    this.sumOfSquares += value * value * times
     if (value < this.min) this.min = value
     if (value > this.max) this.max = value
   }
@@ -65,7 +68,10 @@ export interface GaugeSeries extends Series {
   value: number
 }
 
+const NO_LABELS: Labels = {}
+
 function keyOf(name: string, labels: Labels): string {
+  if (labels === NO_LABELS) return name
   const pairs = Object.keys(labels)
     .sort()
     .map((label) => `${label}=${labels[label]}`)
@@ -88,7 +94,7 @@ export class Metrics {
     return true
   }
 
-  count(name: string, by = 1, labels: Labels = {}): void {
+  count(name: string, by = 1, labels = NO_LABELS): void {
     const key = keyOf(name, labels)
     const series = this.counters.get(key)
     if (series) {
@@ -99,7 +105,7 @@ export class Metrics {
     }
   }
 
-  gauge(name: string, value: number, labels: Labels = {}): void {
+  gauge(name: string, value: number, labels = NO_LABELS): void {
     const key = keyOf(name, labels)
     const series = this.gauges.get(key)
     if (series) series.value = value
@@ -107,12 +113,12 @@ export class Metrics {
   }
 
   /** Forgets a gauge: what it measured is gone. */
-  dropGauge(name: string, labels: Labels = {}): void {
+  dropGauge(name: string, labels = NO_LABELS): void {
     this.gauges.delete(keyOf(name, labels))
   }
 
   /** Adds one observation, for times in milliseconds. */
-  sample(name: string, value: number, labels: Labels = {}): void {
+  sample(name: string, value: number, labels = NO_LABELS): void {
     this.samplesOf(name, labels)?.add(value)
   }
 
@@ -121,7 +127,7 @@ export class Metrics {
    *
    * @returns undefined when the registry is full
    */
-  samplesOf(name: string, labels: Labels = {}): SampleSeries | undefined {
+  samplesOf(name: string, labels = NO_LABELS): SampleSeries | undefined {
     const key = keyOf(name, labels)
     const known = this.samples.get(key)
     if (known !== undefined || this.#full()) return known

@@ -1,9 +1,25 @@
 /**
- * What this process uses of its machine: memory, and the time that it stands still for garbage collection.
+ * What this process uses of its machine: memory, the time that it stands still for garbage collection, and that for which a thread
+ * is busy.
  */
-import { PerformanceObserver } from 'node:perf_hooks'
+import { availableParallelism } from 'node:os'
+import { PerformanceObserver, performance } from 'node:perf_hooks'
 
 const NS_PER_MS = 1e6
+
+/** How many threads can work at one time, as far as this process may use the machine. */
+export const CORES = availableParallelism()
+
+/** Returns a function that tells for which share of the time since its last call this thread was busy. */
+export function busyShare(): () => number {
+  let before = performance.eventLoopUtilization()
+  return () => {
+    const now = performance.eventLoopUtilization()
+    const { utilization } = performance.eventLoopUtilization(now, before)
+    before = now
+    return utilization
+  }
+}
 
 /** Measures this process, pauses from the construction of this object on. */
 export class ProcessUse {

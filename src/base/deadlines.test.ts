@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '#base'
 import { Deadlines } from './deadlines.ts'
+import { seededRandom } from './random.ts'
 
 test('runDue() runs what is due, in order of time and then of scheduling, also what is added meanwhile', () => {
   const deadlines = new Deadlines()

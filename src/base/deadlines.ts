@@ -3,6 +3,7 @@
  * and runs what fell due; nothing here reads a clock.
  */
 
+/** A task that waits for its time. */
 export interface Deadline {
   cancel(): void
 }
@@ -17,6 +18,7 @@ interface ScheduledTask {
 const MAX_CANCELLED_SHARE = 0.5
 const CLEAN_FROM_ENTRIES = 256
 
+/** Tasks by the time at which they are due. */
 export class Deadlines {
   #heap: ScheduledTask[] = []
   #order = 0
