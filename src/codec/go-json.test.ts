@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { goJson, parseGoJson, parseJson } from './go-json.ts'
+import { MAX_JSON_DEPTH, readJson } from './go-json-reader.ts'
 import { isTextObject, type Position } from './hcl-positions.ts'
 
 function fault(run: () => unknown) {
@@ -141,6 +142,43 @@ test('parseJson() says file, line and column, and knows places of keys', () => {
     thrown.message,
     `Cannot parse JSON "x.json" at line 3, column 3: invalid character 'b' looking for beginning of object key string`,
   )
+})
+
+test('parseGoJson() says the same whether the engine or the strict reader does the work (fuzz)', () => {
+  const random = seededRandom(12)
+  const seeds = [
+    '{"a": [1, -0, 2.5E3, true, null, "x\\u00e9\\n"], "A": {"c": {}, "c": []}, "__proto__": {"x": 1}, "2": 1}',
+    '[9007199254740993, 900719925474099, "\\ud83d\\ude00", "\\uD800", "😀", 1e400]',
+  ]
+  const alphabet = '{}[]",:truefalsn0123.eE+-\\u \n\t\ud800\u0000\ufeffé'
+  const options = { empty: 'EOF', truncated: 'unexpected EOF', bigIntegers: true, maxObjects: 6 }
+  const said = (read: () => unknown) => {
+    try {
+      return { value: read() }
+    } catch (thrown) {
+      return { problem: thrown instanceof Error ? thrown.message : thrown }
+    }
+  }
+  let values = 0
+  for (let round = 0; round < 8000; round++) {
+    let text = seeds[round % 2] ?? ''
+    for (let edit = random.int(4); edit > 0; edit--) {
+      const at = random.int(text.length + 1)
+      const piece = Array.from({ length: random.int(3) }, () => alphabet[random.int(alphabet.length)]).join('')
+      text = text.slice(0, at) + piece + text.slice(at + random.int(3))
+    }
+    const strict = said(() => readJson(text, options))
+    if ('value' in strict) values++
+    assert.deepEqual(
+      said(() => parseGoJson(text, options.maxObjects)),
+      strict,
+      JSON.stringify(text),
+    )
+  }
+  assert.ok(values > 1000)
+  const deep = (depth: number) => '['.repeat(depth) + ']'.repeat(depth)
+  assert.ok(parseGoJson(deep(MAX_JSON_DEPTH)))
+  assert.throws(() => parseGoJson(deep(MAX_JSON_DEPTH + 1)), /exceeded max depth/)
 })
 
 test('parseGoJson() and parseJson() agree with JSON.parse and only throw their errors (fuzz)', () => {

@@ -6,7 +6,7 @@
  * here; schema.ts makes typed ones of them.
  */
 import { goJsonError } from './go-json-errors.ts'
-import { JsonProblem, type JsonValue, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
+import { JsonProblem, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
 import { textError } from './hcl-errors.ts'
 import { MAX_TEXT_CHARACTERS, MAX_TEXT_VALUES, positionAt, type TextSource, type TextValue } from './hcl-positions.ts'
 
@@ -145,12 +145,45 @@ function goNumberName(value: number): string {
  *   `invalid character 'b' looking for beginning of object key string`, …
  */
 export function parseGoJson(text: string, maxObjects = MAX_JSON_OBJECTS): JsonValue {
+  const quick = parseQuickly(text, maxObjects)
+  if (quick !== undefined) return quick
   try {
     return readJson(text, { empty: 'EOF', truncated: 'unexpected EOF', bigIntegers: true, maxObjects })
   } catch (thrown) {
     if (!(thrown instanceof JsonProblem)) throw thrown
     throw goJsonError('JSON_DECODE', { problem: thrown.message })
   }
+}
+
+/** Integers that a number may not hold, and surrogates, which Go reads in another way. */
+const READ_OTHERWISE = /\d{16}|\\u[dD]/
+
+/**
+ * What the engine's own reader makes of a text, which takes a fifth of the time.
+ *
+ * @returns undefined where the other reader might say something else: limits, errors, odd values
+ */
+function parseQuickly(text: string, maxObjects: number): JsonValue | undefined {
+  if (READ_OTHERWISE.test(text) || !text.isWellFormed() || !opensAtMost(text, Math.min(maxObjects, MAX_JSON_DEPTH))) {
+    return undefined
+  }
+  try {
+    const value: JsonValue = JSON.parse(text)
+    return value
+  } catch {
+    return undefined
+  }
+}
+
+/** Whether a text has no more objects and lists than `limit`; it may have fewer than it looks. */
+function opensAtMost(text: string, limit: number): boolean {
+  let count = 0
+  for (const bracket of ['{', '[']) {
+    for (let at = text.indexOf(bracket); at !== -1; at = text.indexOf(bracket, at + 1)) {
+      if (++count > limit) return false
+    }
+  }
+  return true
 }
 
 /**

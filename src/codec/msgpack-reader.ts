@@ -197,7 +197,8 @@ export class MsgpackReader {
   string(): string {
     const length = this.#rawLength(false)
     const at = this.#take(length)
-    return this.buffer.toString('utf8', at, at + length)
+    // Most texts of a record are empty.
+    return length === 0 ? '' : this.buffer.toString('utf8', at, at + length)
   }
 
   /** A byte string (a view, not a copy): raw forms, str8 and bin. */

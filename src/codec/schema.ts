@@ -8,6 +8,7 @@
  *
  * Source: docs/protocol/gossip.md §1 (reading rules), docs/protocol/rpc.md §4.
  */
+import { onFirstUse } from '#base'
 import { codecError } from './errors.ts'
 import { deeper, type FieldTraits, type Json, type JsonReadOptions, jsonType, type Kind } from './kind.ts'
 import { type MsgpackLimits, MsgpackReader, type OnUnreadable } from './msgpack-reader.ts'
@@ -52,21 +53,24 @@ export interface Struct<T> extends Kind<T> {
   of(given?: Partial<T>): T
 }
 
-/** Works something out when it is first asked for: a program declares hundreds of types and uses a few of them. */
-function onFirstUse<T>(make: () => T): () => T {
-  let made: T | undefined
-  return () => {
-    made ??= make()
-    return made
-  }
-}
-
-/** How a type's fields stand on the wire: in the order of their names. */
-function wireForm(fields: Fields) {
+/**
+ * How a type's fields stand on the wire: in the order of their names.
+ *
+ * @param zeros - what they are in a record that says nothing
+ */
+function wireForm(fields: Fields, zeros: Readonly<Record<string, unknown>>) {
   const all = Object.entries(fields)
     .filter(([, kind]) => kind.traits?.wire !== false)
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([field, kind], place) => ({ field, kind, place, name: encodedName(field), optional: mayBeLeftOut(kind) }))
+    .map(([field, kind], place) => ({
+      field,
+      kind,
+      place,
+      name: encodedName(field),
+      zero: zeros[field],
+      empty: encode(kind, zeros[field]),
+      optional: mayBeLeftOut(kind),
+    }))
   const byName = new Map(all.map((entry) => [entry.field, entry]))
   return { all, byName, alwaysSent: all.every(({ optional }) => !optional) }
 }
@@ -85,38 +89,27 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
   // A field's kind is looked up by the field's own name, so value and kind always belong together.
   const fields: Fields = declared
   const entries = Object.entries(fields)
-  const wire = onFirstUse(() => wireForm(fields))
+  // Copied for each record, which is quicker than to build it. What it holds is shared by all of them, so nothing may change it.
+  const template = onFirstUse(() => {
+    const values = Object.fromEntries(entries.map(([field, kind]) => [field, Object.freeze(kind.zero())]))
+    // A copy: V8 keeps an object that was built key by key as a dictionary, which is a hundred times slower to copy.
+    return { ...values }
+  })
+  // A program declares hundreds of types and uses a few of them.
+  const wire = onFirstUse(() => wireForm(fields, template()))
   const json = onFirstUse(() => jsonForm(fields))
 
-  const zeros = (): Record<string, unknown> => {
-    const out: Record<string, unknown> = {}
-    for (const [field, kind] of entries) out[field] = kind.zero()
-    return out
-  }
-  // Copied for each record, which is quicker than to build it. Nested objects are made anew: no two records may share one.
-  let template: Record<string, unknown> | undefined
-  let nested: typeof entries = []
-  const zeroRecord = (given?: object): Record<string, unknown> => {
-    if (template === undefined) {
-      // A copy: V8 keeps an object that was built key by key as a dictionary, which is a hundred times slower to copy.
-      template = { ...zeros() }
-      const values = template
-      nested = entries.filter(([field]) => typeof values[field] === 'object' && values[field] !== null)
-    }
-    // Not `{ ...template }`: all types share this line, and V8 spreads quickly only where it has seen one type.
-    const out: Record<string, unknown> = Object.assign({}, template)
-    for (const [field, kind] of nested) if (given === undefined || !(field in given)) out[field] = kind.zero()
-    return given === undefined ? out : Object.assign(out, given)
-  }
   const typed = (record: Record<string, unknown>): T => record as T
+  // Not `{ ...template() }`: all types share this line, and V8 spreads quickly only where it has seen one type.
+  const begun = (): Record<string, unknown> => Object.assign({}, template())
   const untyped = (value: T): Readonly<Record<string, unknown>> => value as Readonly<Record<string, unknown>>
 
   return {
     kindName: name,
     fields,
     inside: { fields },
-    of: (given) => typed(zeroRecord(given)),
-    zero: () => typed(zeroRecord()),
+    of: (given) => typed(Object.assign(begun(), given)),
+    zero: () => typed(begun()),
     isEmpty: (value) => entries.every(([field, kind]) => kind.isEmpty(untyped(value)[field])),
     write: (writer, value) => {
       const record = untyped(value)
@@ -125,14 +118,15 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
         ? all
         : all.filter(({ field, kind, optional }) => !(optional && kind.isEmpty(record[field])))
       writer.mapHeader(sent.length)
-      for (const { field, kind, name: encoded } of sent) {
+      for (const { field, kind, name: encoded, zero, empty } of sent) {
         writer.short(encoded)
-        kind.write(writer, record[field])
+        if (Object.is(record[field], zero)) writer.short(empty)
+        else kind.write(writer, record[field])
       }
     },
     read: (reader, depth) => {
       reader.record()
-      const out = zeroRecord()
+      const out = begun()
       if (reader.nil()) return typed(out)
       deeper(reader, depth)
       const count = reader.mapHeader()
@@ -144,8 +138,10 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
         const entry = next !== undefined && reader.short(next.name) ? next : byName.get(reader.string())
         if (entry === undefined) reader.skip()
         else {
-          expected = entry.place + 1
-          out[entry.field] = entry.kind.read(reader, depth + 1)
+          // Most fields say nothing, as the record does from the beginning; but not one that may have come before.
+          const isEmpty = entry.place >= expected && reader.short(entry.empty)
+          if (!isEmpty) out[entry.field] = entry.kind.read(reader, depth + 1)
+          expected = Math.max(expected, entry.place + 1)
         }
       }
       return typed(out)
@@ -160,7 +156,7 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
       return out
     },
     fromJson: (given, path, options) => {
-      const out = zeroRecord()
+      const out = begun()
       if (given === null) return typed(out)
       if (typeof given !== 'object' || Array.isArray(given)) return jsonType('object', given, path)
       const { byName } = json()
