@@ -15,19 +15,30 @@ export const MAX_KEPT_BYTES = 16_777_216
 const MAX_HELD_BATCHES = 131_072
 const MAX_HELD_BYTES = 268_435_456
 
+/** A batch that is kept, and the one after it. */
+interface Kept {
+  readonly batch: ChangeBatch
+  readonly bytes: number
+  next: Kept | undefined
+}
+
 interface Subscriber {
   readonly onBatch: (batch: ChangeBatch) => void
   readonly onLost: (error: unknown) => void
 }
 
-function bytesOf(batch: ChangeBatch): number {
-  return batch.changes.reduce((sum, change) => sum + change.key.length + (change.value?.byteLength ?? 0), 0)
+function bytesOf({ changes }: ChangeBatch): number {
+  let bytes = 0
+  for (const { key, value } of changes) bytes += key.length + (value?.byteLength ?? 0)
+  return bytes
 }
 
 export class ChangeLog {
   readonly #subscribers = new Set<Subscriber>()
-  /** A ring would save the moving; at the usual length that is cheaper than its bookkeeping. */
-  readonly #kept: ChangeBatch[] = []
+  /** Linked, because with most writes one is added behind and one is dropped in front. */
+  #oldest: Kept | undefined
+  #newest: Kept | undefined
+  #keptBatches = 0
   #keptBytes = 0
   #holds = 0
   /** The revision before the oldest kept batch; a subscriber that has seen it misses nothing. */
@@ -59,32 +70,44 @@ export class ChangeLog {
 
   /** Whether one of the batches that are kept has this revision. */
   has(revision: number): boolean {
-    return this.#kept.some((batch) => batch.revision === revision)
+    return this.#kept().some((batch) => batch.revision === revision)
   }
 
   /** Appends a batch, of a higher revision than any before, and hands it to everyone before it returns. */
   append(batch: ChangeBatch): void {
     this.#revision = batch.revision
     this.#lastBatch = batch.revision
-    this.#kept.push(batch)
-    this.#keptBytes += bytesOf(batch)
+    const kept: Kept = { batch, bytes: bytesOf(batch), next: undefined }
+    if (this.#newest) this.#newest.next = kept
+    this.#newest = kept
+    this.#oldest ??= kept
+    this.#keptBatches++
+    this.#keptBytes += kept.bytes
     this.#drop()
     for (const subscriber of [...this.#subscribers]) this.#hand(subscriber, batch)
+  }
+
+  #kept(): readonly ChangeBatch[] {
+    const batches: ChangeBatch[] = []
+    for (let kept = this.#oldest; kept; kept = kept.next) batches.push(kept.batch)
+    return batches
   }
 
   /** Drops the oldest batches that are too many. */
   #drop(): void {
     const isHeld = this.#holds > 0
-    const [mostBatches, mostBytes] = isHeld ? [MAX_HELD_BATCHES, MAX_HELD_BYTES] : [MAX_KEPT_BATCHES, MAX_KEPT_BYTES]
-    let count = 0
-    for (const batch of this.#kept) {
-      if (this.#kept.length - count <= mostBatches && this.#keptBytes <= mostBytes) break
-      this.#keptBytes -= bytesOf(batch)
+    const mostBatches = isHeld ? MAX_HELD_BATCHES : MAX_KEPT_BATCHES
+    const mostBytes = isHeld ? MAX_HELD_BYTES : MAX_KEPT_BYTES
+    while (this.#oldest && (this.#keptBatches > mostBatches || this.#keptBytes > mostBytes)) {
+      const { batch, bytes, next } = this.#oldest
+      // What is dropped must not hold on to what comes after it: the collector looks at old memory rarely.
+      this.#oldest.next = undefined
+      this.#oldest = next
+      this.#keptBatches--
+      this.#keptBytes -= bytes
       this.#floor = batch.revision
-      count++
     }
-    // At once: one by one, the rest would be moved as often.
-    if (count > 0) this.#kept.splice(0, count)
+    if (this.#oldest === undefined) this.#newest = undefined
   }
 
   /** Keeps what comes from now on for a subscriber that is still loading, until the returned function is called. */
@@ -108,7 +131,7 @@ export class ChangeLog {
       this.#lose(subscriber, gone)
       return unsubscribe
     }
-    for (const batch of [...this.#kept]) {
+    for (const batch of this.#kept()) {
       if (batch.revision > after) this.#hand(subscriber, batch)
     }
     return unsubscribe
@@ -149,7 +172,9 @@ export class ChangeLog {
   }
 
   #forget(revision: number): void {
-    this.#kept.length = 0
+    this.#oldest = undefined
+    this.#newest = undefined
+    this.#keptBatches = 0
     this.#keptBytes = 0
     this.#floor = revision
     this.#revision = revision

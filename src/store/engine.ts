@@ -23,7 +23,9 @@ export interface Write {
   /** null deletes the key. */
   readonly value: Uint8Array | null
   /** The mod revision the key must have, 0 if it must not exist; undefined sets no condition. */
-  readonly expect?: number
+  readonly expect?: number | undefined
+  /** What the value says, for the writer's own use: it comes back with the change if the engine still has it, and is not stored. */
+  readonly record?: object | undefined
 }
 
 /** A key that must be unchanged, but is not written. */
@@ -76,6 +78,8 @@ export interface Change {
   /** The revision that made the key, or 0 for a deletion. */
   readonly createRevision: number
   readonly modRevision: number
+  /** See Write. */
+  readonly record?: object | undefined
 }
 
 /** All that one revision changed, each key once. */

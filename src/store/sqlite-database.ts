@@ -11,7 +11,15 @@ import { crc32 } from 'node:zlib'
 import { storeError } from './errors.ts'
 import { nameFailure } from './sqlite-failure.ts'
 import { checkIdentity, createTables, prepareFile, raiseVersion } from './sqlite-file.ts'
-import { ANY, DELETED, NOT_WRITTEN, type Outcome, type PackedRecords, type PackedTransactions } from './sqlite-wire.ts'
+import {
+  ANY,
+  DELETED,
+  NOT_WRITTEN,
+  type Outcomes,
+  type PackedRecords,
+  type PackedTransactions,
+  REFUSED,
+} from './sqlite-wire.ts'
 
 /** Most records and bytes of one page that load() asks for; one value may go over. */
 const PAGE_RECORDS = 1000
@@ -26,6 +34,13 @@ interface WriteToMake {
   readonly value: Uint8Array
   readonly length: number
   readonly expect: number
+}
+
+/** A record that is there. */
+interface Found {
+  readonly row: number
+  readonly createRevision: number
+  readonly modRevision: number
 }
 
 function checksumOf(key: Uint8Array, value: Uint8Array): number {
@@ -47,7 +62,8 @@ export class SqliteDatabase {
   readonly #path: string
   readonly #database: DatabaseSync
   readonly #find: StatementSync
-  readonly #put: StatementSync
+  readonly #insert: StatementSync
+  readonly #update: StatementSync
   readonly #delete: StatementSync
   readonly #page: StatementSync
   readonly #setRevision: StatementSync
@@ -84,13 +100,13 @@ export class SqliteDatabase {
     const pageBytes = numberOf(database.prepare('PRAGMA page_size').get()?.['page_size'])
     database.exec(`PRAGMA synchronous = FULL; PRAGMA journal_size_limit = ${LOG_BYTES};
       PRAGMA max_page_count = ${Math.ceil(maxBytes / pageBytes)}`)
-    this.#find = database.prepare('SELECT mod_revision FROM records WHERE key = ?')
-    this.#put = database.prepare(`INSERT INTO records VALUES (?1, ?2, ?3, ?3, ?4)
-      ON CONFLICT DO UPDATE SET value = ?2, mod_revision = ?3, checksum = ?4 RETURNING create_revision`)
-    this.#delete = database.prepare('DELETE FROM records WHERE key = ?')
+    this.#find = database.prepare('SELECT rowid, create_revision, mod_revision FROM records WHERE key = ?')
+    this.#insert = database.prepare('INSERT INTO records VALUES (?1, ?2, ?3, ?3, ?4)')
+    this.#update = database.prepare('UPDATE records SET value = ?, mod_revision = ?, checksum = ? WHERE rowid = ?')
+    this.#delete = database.prepare('DELETE FROM records WHERE rowid = ?')
     this.#page = database.prepare('SELECT * FROM records WHERE key > ? ORDER BY key')
     this.#setRevision = database.prepare("UPDATE facts SET value = ? WHERE name = 'revision'")
-    for (const statement of [this.#find, this.#put, this.#page]) statement.setReturnArrays(true)
+    for (const statement of [this.#find, this.#page]) statement.setReturnArrays(true)
     this.#revision = numberOf(database.prepare("SELECT value FROM facts WHERE name = 'revision'").get()?.['value'])
   }
 
@@ -116,14 +132,14 @@ export class SqliteDatabase {
    *
    * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED
    */
-  commit(packed: PackedTransactions): Outcome[] {
+  commit(packed: PackedTransactions): Outcomes {
     const before = this.#revision
     try {
       this.#database.exec('BEGIN IMMEDIATE')
-      const outcomes = entriesOf(packed).map((entries) => this.#run(entries))
+      const outcomes = entriesOf(packed).flatMap((entries) => this.#run(entries))
       if (this.#revision !== before) this.#setRevision.run(this.#revision)
       this.#database.exec('COMMIT')
-      return outcomes
+      return Float64Array.from(outcomes)
     } catch (error) {
       this.#revision = before
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK')
@@ -131,28 +147,38 @@ export class SqliteDatabase {
     }
   }
 
-  #run(entries: readonly WriteToMake[]): Outcome {
-    const conflicts: number[] = []
-    for (const [position, { key, expect }] of entries.entries()) {
-      if (expect !== ANY && this.#modRevision(key) !== expect) conflicts.push(position)
-    }
-    if (conflicts.length > 0) return { conflicts }
+  /** @returns what became of one transaction, see Outcomes */
+  #run(entries: readonly WriteToMake[]): number[] {
+    const found = entries.map(({ key }) => this.#findRecord(key))
+    const failed = entries.map(({ expect }, position) =>
+      expect === ANY || expect === (found[position]?.modRevision ?? 0) ? 0 : 1,
+    )
+    if (failed.includes(1)) return [REFUSED, ...failed]
     const revision = this.#revision + 1
-    const created = entries.map((entry) => this.#write(entry, revision))
-    if (created.some((result) => result !== 0)) this.#revision = revision
-    return { revision: this.#revision, created }
+    const made = entries.map((entry, position) => this.#write(entry, found[position], revision))
+    if (made.some((result) => result !== 0)) this.#revision = revision
+    return [this.#revision, ...made]
   }
 
-  #modRevision(key: Uint8Array): number {
-    const [revision] = rowOf(this.#find.get(key)) ?? []
-    return revision === undefined ? 0 : numberOf(revision)
+  #findRecord(key: Uint8Array): Found | undefined {
+    const row = rowOf(this.#find.get(key))
+    return row && { row: numberOf(row[0]), createRevision: numberOf(row[1]), modRevision: numberOf(row[2]) }
   }
 
   /** @returns the create revision, DELETED, or 0 where nothing changed */
-  #write({ key, value, length }: WriteToMake, revision: number): number {
+  #write({ key, value, length }: WriteToMake, found: Found | undefined, revision: number): number {
     if (length === NOT_WRITTEN) return 0
-    if (length === DELETED) return this.#delete.run(key).changes === 0 ? 0 : DELETED
-    return numberOf(rowOf(this.#put.get(key, value, revision, checksumOf(key, value)))?.[0])
+    if (length === DELETED) {
+      if (found === undefined) return 0
+      this.#delete.run(found.row)
+      return DELETED
+    }
+    if (found === undefined) {
+      this.#insert.run(key, value, revision, checksumOf(key, value))
+      return revision
+    }
+    this.#update.run(value, revision, checksumOf(key, value), found.row)
+    return found.createRevision
   }
 
   /** Makes earlier releases refuse the file. @throws STORE_FULL, STORE_FAILED */
@@ -180,7 +206,7 @@ export class SqliteDatabase {
   replace(packed: PackedTransactions): void {
     this.#replacing(() => {
       for (const entries of entriesOf(packed)) {
-        for (const entry of entries) this.#write(entry, this.#revision)
+        for (const entry of entries) this.#write(entry, undefined, this.#revision)
       }
     })
   }
@@ -256,21 +282,23 @@ export class SqliteDatabase {
   }
 }
 
-function entriesOf({ counts, keyBytes, valueBytes, expects, bytes }: PackedTransactions): WriteToMake[][] {
-  let index = 0
+function entriesOf({ numbers, bytes }: PackedTransactions): WriteToMake[][] {
+  const transactions: WriteToMake[][] = []
   let at = 0
-  return counts.map((count) => {
+  for (let position = 0; position < numbers.length; ) {
     const entries: WriteToMake[] = []
-    for (const end = index + count; index < end; index++) {
-      const key = bytes.subarray(at, at + (keyBytes[index] ?? 0))
-      at += key.byteLength
-      const length = valueBytes[index] ?? NOT_WRITTEN
+    for (let left = numbers[position++] ?? 0; left > 0; left--, position += 3) {
+      const keyBytes = numbers[position] ?? 0
+      const length = numbers[position + 1] ?? NOT_WRITTEN
+      const key = bytes.subarray(at, at + keyBytes)
+      at += keyBytes
       const value = length > 0 ? bytes.subarray(at, at + length) : NO_BYTES
       at += value.byteLength
-      entries.push({ key, value, length, expect: expects[index] ?? ANY })
+      entries.push({ key, value, length, expect: numbers[position + 2] ?? ANY })
     }
-    return entries
-  })
+    transactions.push(entries)
+  }
+  return transactions
 }
 
 /** A row as the array that setReturnArrays() makes of it; the types of node:sqlite only know objects. */

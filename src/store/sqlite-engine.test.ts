@@ -96,3 +96,21 @@ test('replaceAll() that finds no space changes nothing, and writes go on', async
   await engine.replaceAll(asMuch())
   await engine.close()
 })
+
+test('what waits for a load goes on when the caller ends that by an error', async () => {
+  const engine = await openMemory()
+  try {
+    await engine.commit({ writes: [{ key: 'a', value: Buffer.from('1') }] })
+    const ended = new Error('enough')
+    const load = engine.load(() => {
+      throw ended
+    })
+    const keys: string[] = []
+    const next = engine.load((records) => void keys.push(...records.map(({ key }) => key)))
+    await assert.rejects(load, ended)
+    await next
+    assert.deepEqual(keys, ['a'])
+  } finally {
+    await engine.close()
+  }
+})

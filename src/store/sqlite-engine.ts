@@ -4,7 +4,8 @@
  * The disk's work is in a thread; here transactions are batched, answers become batches for the subscribers, and only
  * then do the writers go on. One process at a time has the file open, so leases are local.
  */
-import type { Metrics } from '#base'
+import { type Metrics, systemClock } from '#base'
+import { BatchDelay } from './batch-delay.ts'
 import { ChangeLog } from './change-log.ts'
 import { CommitQueue, type QueuedTransaction } from './commit-queue.ts'
 import { claimDirectory, type DataDirectory } from './data-directory.ts'
@@ -24,11 +25,14 @@ import { isOfPlace, storeError } from './errors.ts'
 import { LocalLeases } from './local-leases.ts'
 import { SqliteChannel } from './sqlite-channel.ts'
 import { replaceAll } from './sqlite-replacement.ts'
-import { DELETED, type Outcome, packTransactions, unpackRecords } from './sqlite-wire.ts'
+import { DELETED, type Outcomes, packTransactions, REFUSED, unpackRecords } from './sqlite-wire.ts'
 import { checkTransaction } from './transaction.ts'
 
 /** Size of the database beyond which writes are refused (STORE_FULL), unless the options say otherwise: 8 GiB. */
 const DEFAULT_MAX_BYTES = 8_589_934_592
+
+/** From here on a batch waits for the writers of the one before: to answer them takes less than another commit. */
+const SLOW_COMMIT_MS = 5
 
 export interface MemoryOptions {
   /** Size that the database may grow to, in bytes. */
@@ -77,6 +81,7 @@ class SqliteEngine implements Engine {
   readonly #directory: DataDirectory | undefined
   readonly #channel: SqliteChannel
   readonly #queue = new CommitQueue()
+  readonly #delay = new BatchDelay(systemClock)
   readonly #log: ChangeLog
   readonly #leases: LocalLeases
   readonly #metrics: Metrics | undefined
@@ -106,17 +111,20 @@ class SqliteEngine implements Engine {
     this.#assertOpen()
     return this.#channel.exclusively(async (ask) => {
       const { revision } = this.#log
-      let after: Uint8Array | null = null
+      const pageAfter = (after: Uint8Array | null) => ask('records', { kind: 'page', after })
+      let page = pageAfter(null)
       for (;;) {
-        const { records }: { records: Parameters<typeof unpackRecords>[0] } = await ask('records', {
-          kind: 'page',
-          after,
-        })
-        const batch = unpackRecords(records)
+        const batch = unpackRecords((await page).records)
         const last = batch.at(-1)
         if (!last) return { revision, generation: this.#replacements }
-        after = Buffer.from(last.key)
-        onRecords(batch)
+        // The thread reads the next page meanwhile.
+        page = pageAfter(Buffer.from(last.key))
+        try {
+          onRecords(batch)
+        } catch (error) {
+          await page.catch(() => {})
+          throw error
+        }
       }
     })
   }
@@ -126,28 +134,30 @@ class SqliteEngine implements Engine {
     return this.#log.subscribe(after, onBatch, onLost)
   }
 
-  async commit(transaction: Transaction): Promise<CommitResult> {
-    this.#assertOpen()
-    if (this.#failure) throw this.#failure
-    const bytes = checkTransaction(transaction)
-    const { promise, resolve, reject } = Promise.withResolvers<CommitResult>()
-    try {
-      this.#queue.add({ transaction, bytes, resolve, reject })
-    } catch (error) {
-      this.#metrics?.count('hanse.store.busy')
-      throw error
-    }
-    this.#pumping ??= this.#pump()
-    return promise
+  commit(transaction: Transaction): Promise<CommitResult> {
+    return new Promise((resolve, reject) => {
+      this.#assertOpen()
+      if (this.#failure) throw this.#failure
+      const bytes = checkTransaction(transaction)
+      try {
+        this.#queue.add({ transaction, bytes, resolve, reject })
+      } catch (error) {
+        this.#metrics?.count('hanse.store.busy')
+        throw error
+      }
+      this.#delay.waiting(this.#queue.length)
+      this.#pumping ??= this.#pump()
+    })
   }
 
-  /** Batches and commits until nothing waits. Begins after the current turn of the event loop, so that it gathers. */
+  /** Batches and commits until nothing waits. Each batch has all that comes in the current turn of the event loop. */
   async #pump(): Promise<void> {
-    await new Promise((resolve) => setImmediate(resolve))
-    while (this.#queue.length > 0) {
+    const turn = () => new Promise((resolve) => setImmediate(resolve))
+    for (await turn(); this.#queue.length > 0; await turn()) {
       const { batch, bytes } = this.#queue.take()
       try {
-        await this.#commitFold(batch, bytes)
+        const tookMs = await this.#commitFold(batch, bytes)
+        if (tookMs >= SLOW_COMMIT_MS) await this.#delay.next(batch.length, this.#queue.length, tookMs)
       } catch (error) {
         for (const { reject } of batch) reject(error)
         this.#noteFailure(error)
@@ -156,39 +166,41 @@ class SqliteEngine implements Engine {
     this.#pumping = undefined
   }
 
-  async #commitFold(batch: readonly QueuedTransaction[], bytes: number): Promise<void> {
+  /** @returns how long the disk took, in milliseconds */
+  async #commitFold(batch: readonly QueuedTransaction[], bytes: number): Promise<number> {
     const transactions = batch.map((queued) => queued.transaction)
     const replacements = this.#replacements
     // Packed when its turn comes, not while a load is under way.
-    const { outcomes } = await this.#channel.exclusively((ask) => {
+    const { outcomes, tookMs } = await this.#channel.exclusively((ask) => {
       if (replacements !== this.#replacements) throw storeError('STORE_REPLACED', { revision: this.#log.revision })
       const packed = packTransactions(transactions, bytes)
       return ask('committed', { kind: 'commit', transactions: packed }, [packed.bytes.buffer])
     })
     this.#metrics?.sample('hanse.store.batch', batch.length)
-    for (const [index, { transaction, resolve }] of batch.entries()) {
-      const outcome = outcomes[index]
-      if (outcome) resolve(this.#settle(transaction, outcome))
+    let at = 0
+    for (const { transaction, resolve } of batch) {
+      resolve(this.#settle(transaction, outcomes, at))
+      at += 1 + transaction.writes.length + (transaction.conditions?.length ?? 0)
     }
+    return tookMs
   }
 
-  /** Hands the transaction's changes to the subscribers; the writer hears of it after them. */
-  #settle({ writes, conditions = [] }: Transaction, outcome: Outcome): CommitResult {
-    if ('conflicts' in outcome) {
-      const keys = [...writes, ...conditions].map((entry) => entry.key)
-      return { ok: false, conflicts: outcome.conflicts.map((position) => keys[position] ?? '') }
+  /**
+   * Hands the transaction's changes to the subscribers; the writer hears of it after them.
+   *
+   * @param at - where its outcome begins
+   */
+  #settle({ writes, conditions = [] }: Transaction, outcomes: Outcomes, at: number): CommitResult {
+    const revision = outcomes[at] ?? REFUSED
+    if (revision === REFUSED) {
+      const conflicts = [...writes, ...conditions].filter((_, position) => outcomes[at + 1 + position] === 1)
+      return { ok: false, conflicts: conflicts.map(({ key }) => key) }
     }
-    const { revision, created } = outcome
     const changes: Change[] = []
-    for (const [position, { key, value }] of writes.entries()) {
-      const createRevision = created[position] ?? 0
-      if (createRevision === 0) continue
-      changes.push({
-        key,
-        value,
-        createRevision: createRevision === DELETED ? 0 : createRevision,
-        modRevision: revision,
-      })
+    for (const [position, { key, value, record }] of writes.entries()) {
+      const made = outcomes[at + 1 + position] ?? 0
+      if (made === 0) continue
+      changes.push({ key, value, record, createRevision: made === DELETED ? 0 : made, modRevision: revision })
     }
     if (changes.length > 0) this.#log.append({ revision, changes })
     return { ok: true, revision }

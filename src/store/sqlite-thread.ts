@@ -4,6 +4,7 @@
  */
 import { flushCompileCache } from 'node:module'
 import { parentPort, workerData } from 'node:worker_threads'
+import { systemClock } from '#base'
 import { PLACE_CODES } from './errors.ts'
 import { SqliteDatabase } from './sqlite-database.ts'
 import { nameFailure } from './sqlite-failure.ts'
@@ -35,7 +36,11 @@ function answer(reply: () => Reply, transferOf?: (reply: Reply) => ArrayBuffer[]
 function serve(database: SqliteDatabase, request: Request): void {
   switch (request.kind) {
     case 'commit':
-      answer(() => ({ kind: 'committed', outcomes: database.commit(request.transactions) }))
+      answer(() => {
+        const startedMs = systemClock.nowMs()
+        const outcomes = database.commit(request.transactions)
+        return { kind: 'committed', outcomes, tookMs: systemClock.nowMs() - startedMs }
+      })
       break
     case 'page':
       answer(

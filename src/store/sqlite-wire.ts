@@ -1,6 +1,6 @@
 /**
  * What the engine and its thread say to each other. Keys and values travel in one buffer that is handed over, not
- * copied; numbers travel beside it, in columns.
+ * copied; numbers travel beside it: many of them in typed arrays, which are copied as a whole.
  *
  * Both ends are this program: the shapes are trusted, and only the file's content is not.
  */
@@ -14,27 +14,26 @@ export const DELETED = -1
 /** Stands for no expectation, in the place of a mod revision. */
 export const ANY = -1
 
+/** In place of a transaction's revision: an expectation did not hold. */
+export const REFUSED = -1
+
 /** Transactions, one entry per key; `bytes` has key, value, key, value, … */
 export interface PackedTransactions {
-  /** Entries of each transaction, writes before conditions. */
-  readonly counts: readonly number[]
-  readonly keyBytes: readonly number[]
-  /** Length of the value, DELETED or NOT_WRITTEN. */
-  readonly valueBytes: readonly number[]
-  readonly expects: readonly number[]
+  /**
+   * For each transaction the number of its entries, writes before conditions; then for each entry the length of its key, the length
+   * of its value (or DELETED, NOT_WRITTEN), and the expected revision or ANY.
+   */
+  readonly numbers: Float64Array
   readonly bytes: Uint8Array<ArrayBuffer>
 }
 
-/** What became of a transaction: its revision, or the entries (counted within it) whose expectation failed. */
-export type Outcome =
-  | {
-      readonly revision: number
-      /** Per write: the create revision; DELETED; 0: nothing there to delete. */
-      readonly created: readonly number[]
-    }
-  | { readonly conflicts: readonly number[] }
+/**
+ * What became of transactions: for each its revision, then for each entry the revision that made the key, DELETED, or 0 where
+ * nothing changed. Or REFUSED, then for each entry 1 where its expectation failed, else 0.
+ */
+export type Outcomes = Float64Array
 
-/** Records, one entry each; `bytes` as in PackedTransactions. */
+/** Records, one entry each in every column; `bytes` as in PackedTransactions. */
 export interface PackedRecords {
   readonly keyBytes: readonly number[]
   readonly valueBytes: readonly number[]
@@ -65,7 +64,7 @@ export interface Failure {
 /** What the thread answers; `opened` comes first, without a request. */
 export type Reply =
   | { readonly kind: 'opened'; readonly revision: number }
-  | { readonly kind: 'committed'; readonly outcomes: readonly Outcome[] }
+  | { readonly kind: 'committed'; readonly outcomes: Outcomes; readonly tookMs: number }
   | { readonly kind: 'records'; readonly records: PackedRecords }
   | { readonly kind: 'replacing' }
   | { readonly kind: 'replaced'; readonly revision: number }
@@ -86,32 +85,25 @@ export interface ThreadOptions {
  */
 export function packTransactions(transactions: readonly Transaction[], totalBytes: number): PackedTransactions {
   const bytes = Buffer.allocUnsafeSlow(totalBytes)
-  const counts: number[] = []
-  const keyBytes: number[] = []
-  const valueBytes: number[] = []
-  const expects: number[] = []
+  const numbers: number[] = []
   let at = 0
   for (const { writes, conditions = [] } of transactions) {
-    counts.push(writes.length + conditions.length)
-    for (const { key, value, expect } of writes) {
-      const length = bytes.write(key, at)
-      at += length
-      keyBytes.push(length)
-      valueBytes.push(value ? value.byteLength : DELETED)
-      expects.push(expect ?? ANY)
+    numbers.push(writes.length + conditions.length)
+    for (const { key, value, expect = ANY } of writes) {
+      const keyBytes = bytes.write(key, at)
+      at += keyBytes
+      numbers.push(keyBytes, value ? value.byteLength : DELETED, expect)
       if (!value) continue
       bytes.set(value, at)
       at += value.byteLength
     }
     for (const { key, expect } of conditions) {
-      const length = bytes.write(key, at)
-      at += length
-      keyBytes.push(length)
-      valueBytes.push(NOT_WRITTEN)
-      expects.push(expect)
+      const keyBytes = bytes.write(key, at)
+      at += keyBytes
+      numbers.push(keyBytes, NOT_WRITTEN, expect)
     }
   }
-  return { counts, keyBytes, valueBytes, expects, bytes }
+  return { numbers: Float64Array.from(numbers), bytes }
 }
 
 /** Views into the page's buffer, not copies. */

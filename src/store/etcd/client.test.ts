@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { status } from '@grpc/grpc-js'
 import { systemClock, systemRandom } from '#base'
+import { EtcdRangeReply, EtcdStatus } from '#codec'
 import { startMember } from '../../../test/support/etcd-member.ts'
 import { EtcdClient } from './client.ts'
 import { range } from './methods.ts'
@@ -30,5 +31,28 @@ test('a learner that refuses to answer is passed over, whichever etcd it is', as
     const client = clientOf(t, [learner.endpoint, voter.endpoint])
     for (let asked = 0; asked < 3; asked++) await client.call(range, allBelow('a/'), { timeoutMs: 10_000 })
     assert.equal(refusals, 1)
+  }
+})
+
+test('who leads is asked once for each term', async (t) => {
+  let term = 1
+  let asked = 0
+  const header = () => ({ cluster: 1n, member: 7n, revision: 1, term })
+  const member = await startMember({
+    'KV/Range': (_call, answer) =>
+      answer(null, EtcdRangeReply.encode({ ...EtcdRangeReply.decode(NOTHING), header: header() })),
+    'Maintenance/Status': (_call, answer) => {
+      asked++
+      answer(null, EtcdStatus.encode({ ...EtcdStatus.decode(NOTHING), header: header(), leader: 7n }))
+    },
+  })
+  t.after(() => member.stop())
+  const client = clientOf(t, [member.endpoint])
+  for (; term < 4; term++) {
+    for (let read = 0; read < 3; read++) {
+      await client.call(range, allBelow('a/'), { timeoutMs: 10_000 })
+      await client.findLeader()
+    }
+    assert.equal(asked, term)
   }
 })

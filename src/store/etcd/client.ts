@@ -86,8 +86,9 @@ export class EtcdClient {
   readonly #options: EtcdClientOptions
   #members: readonly Member[]
   #current = 0
-  /** The one that led when it was last asked. */
+  /** The one that leads in the newest term that any answer has named; undefined while that is not known. */
   #leader: Member | undefined
+  #term = 0
   #closed = false
   /** The etcd that was reached first, and a revision that it has reached. */
   #cluster: bigint | undefined
@@ -146,17 +147,30 @@ export class EtcdClient {
     }
   }
 
-  /** Asks all members which of them leads; what goes to the leader goes there from then on, until it fails. */
+  /**
+   * Asks all members which of them leads, where that is not known. What goes to the leader goes there from then on, until it
+   * fails or another term begins.
+   */
   async findLeader(): Promise<void> {
-    if (this.#closed) return
+    if (this.#closed || this.#leader !== undefined) return
     const asked = this.#members.map(async (member) => {
       const { header, leader } = await this.#once(member, statusMethod, {}, LEADER_MS)
-      return header?.cluster === this.#cluster && header?.member === leader ? member : undefined
+      if (header === null || header.cluster !== this.#cluster) return undefined
+      this.#sawTerm(header.term)
+      return header.member === leader ? { member, term: header.term } : undefined
     })
     const answers = await Promise.allSettled(asked)
+    // One that led before says so until it hears of its successor, but of an earlier term.
     const found = answers.flatMap((answer) => (answer.status === 'fulfilled' && answer.value ? [answer.value] : []))
-    // Two say so while one of them has not heard of the other yet.
-    this.#leader = found.length === 1 ? this.#members.find((member) => member === found[0]) : undefined
+    const leader = found.find(({ term }) => term === this.#term)?.member
+    this.#leader = this.#members.find((member) => member === leader)
+  }
+
+  /** Each term has one leader. */
+  #sawTerm(term: number): void {
+    if (term <= this.#term) return
+    this.#term = term
+    this.#leader = undefined
   }
 
   /** Notes a revision that the followed etcd has reached. */
@@ -222,7 +236,10 @@ export class EtcdClient {
       else {
         try {
           const header = method.newest?.(reply)
-          if (header) this.check(header, least)
+          if (header) {
+            this.check(header, least)
+            this.#sawTerm(header.term)
+          }
           resolve(reply)
         } catch (other) {
           reject(other)
@@ -287,9 +304,17 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
   return new Client(host, credentialsFor(protocol, identity), options)
 }
 
+/** All clients that show the same identity share one connection to each member: the gRPC library asks for the same object. */
+const secured = new WeakMap<EtcdIdentity, ChannelCredentials>()
+
 function credentialsFor(protocol: string, identity: EtcdIdentity | undefined): ChannelCredentials {
   if (protocol !== 'https:') return ChannelCredentials.createInsecure()
-  return credentials.createSsl(identity?.ca ?? null, identity?.key ?? null, identity?.cert ?? null)
+  if (identity === undefined) return credentials.createSsl()
+  const known = secured.get(identity)
+  if (known !== undefined) return known
+  const made = credentials.createSsl(identity.ca ?? null, identity.key ?? null, identity.cert ?? null)
+  secured.set(identity, made)
+  return made
 }
 
 /** A member that has lost its leader ends the stream, instead of keeping silent. */

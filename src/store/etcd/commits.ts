@@ -10,10 +10,10 @@
  */
 import type { Clock, Metrics } from '#base'
 import type { EtcdTxn, EtcdTxnReply } from '#codec'
+import { BatchDelay } from '../batch-delay.ts'
 import { CommitQueue, type QueuedTransaction } from '../commit-queue.ts'
 import type { Transaction } from '../engine.ts'
 import { storeError } from '../errors.ts'
-import { BatchDelay } from './batch-delay.ts'
 import { type EtcdClient, isCompacted } from './client.ts'
 import type { Generation, Keyspace } from './keyspace.ts'
 import { encodeLarge, needsFence, questionsOf } from './large.ts'

@@ -6,7 +6,7 @@
  * batch has come by that way. A datacenter's keys are laid out in keyspace.ts.
  *
  * Reads that must be linearizable ask etcd for the revision of the last commit of all and wait until the stream has
- * brought it. The same is done every second, so that it is known how old what is in memory may be.
+ * brought it. The same is done now and then, so that it is known how old what is in memory may be.
  */
 import { type Clock, codeOf, type Logger, type Metrics, messageOf, type Random, type Timer, uuid } from '#base'
 import type { EtcdKeyValue, EtcdRangeReply } from '#codec'
@@ -46,8 +46,8 @@ const PAGE_BYTES = 4_194_304
 const READ_MS = 10_000
 /** How long after a load the changes since are kept, for its subscription. */
 const HOLD_MS = 1_000
-/** How often etcd is asked whether changes are missing here. */
-const HEARTBEAT_MS = 1_000
+/** How often etcd is asked whether changes are missing here: within the two seconds that ordinary reads put up with. */
+const HEARTBEAT_MS = 1_500
 /** How often etcd is asked which of its members leads. */
 const LEADER_INTERVAL_MS = 5_000
 /** How often leftovers of restores are removed. */

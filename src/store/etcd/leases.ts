@@ -21,7 +21,7 @@ import { deleteOf, expectRevision, foundBy, putOf, rangeOf, readOf } from './ope
 /** Between two attempts to get a duty that seems to be free, or that cannot be followed. */
 const RETRY_MS = 250
 /** How many times a holder renews its lease in one time to live. */
-const RENEWALS = 4
+const RENEWALS = 3
 /** Others wait this much longer than the holder counts: its timer may be late. */
 const GRACE_MS = 250
 /** Times that writing a claim may find an older one of the same holding. */

@@ -81,7 +81,7 @@ test('inspectEtcd() ends with its signal', async () => {
   await assert.rejects(asked, (error) => error === reason)
 })
 
-test('memberEnvironment() passes on neither settings of etcd nor tokens', () => {
+test('memberEnvironment() passes on neither settings of etcd nor tokens, and what is set for the runtime', () => {
   const env = {
     PATH: '/bin',
     ETCD_NAME: 'x',
@@ -89,7 +89,7 @@ test('memberEnvironment() passes on neither settings of etcd nor tokens', () => 
     CONSUL_HTTP_TOKEN: 'secret',
     GOMAXPROCS: '2',
   }
-  assert.deepEqual(memberEnvironment(env), { PATH: '/bin', GOMAXPROCS: '2' })
+  assert.deepEqual(memberEnvironment(env), { PATH: '/bin', GOMAXPROCS: '2', GOGC: '50' })
 })
 
 const OPTIONS: EtcdMemberOptions = {

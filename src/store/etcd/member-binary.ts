@@ -57,9 +57,16 @@ function reasonOf(error: Error & { killed?: boolean | undefined }, argument: str
 }
 
 /**
+ * A member of etcd has little to do, as servers read from memory and batch their writes. One core is enough for all that they
+ * write, and costs a member at rest a fifth less than several that wake each other; and it collects garbage sooner.
+ */
+const RUNTIME = { GOMAXPROCS: '1', GOGC: '50' }
+
+/**
  * The environment of a member. Its arguments say all: etcd's variables would override them (a Kubernetes service called "etcd" is
- * enough to set some), and Consul's hold tokens.
+ * enough to set some), and Consul's hold tokens. What is set for Go's runtime counts.
  */
 export function memberEnvironment(env: NodeJS.ProcessEnv = environment()): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(env).filter(([name]) => !/^(?:ETCD|CONSUL)_/.test(name)))
+  const kept = Object.entries(env).filter(([name]) => !/^(?:ETCD|CONSUL)_/.test(name))
+  return { ...RUNTIME, ...Object.fromEntries(kept) }
 }

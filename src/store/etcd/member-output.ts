@@ -7,7 +7,9 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from 'node:fs'
 import type { Clock, Timer } from '#base'
 
+/** Between two looks while the member writes; each look that finds nothing doubles it, up to the longest. */
 const LOOK_MS = 100
+const MAX_LOOK_MS = 3_200
 const CHUNK_BYTES = 64 * 1024
 /** A line longer than this is cut. */
 const MAX_LINE_CHARACTERS = 64 * 1024
@@ -19,7 +21,8 @@ export class MemberOutput {
   readonly descriptor: number
   readonly #reading: number
   readonly #onLine: (line: string) => void
-  readonly #timer: Timer
+  readonly #clock: Clock
+  #timer: Timer | undefined
   #position = 0
   #rest = ''
   #closed = false
@@ -29,12 +32,24 @@ export class MemberOutput {
     this.#reading = openSync(path, 'r+')
     ftruncateSync(this.#reading)
     this.#onLine = onLine
-    this.#timer = clock.every(LOOK_MS, () => this.read())
+    this.#clock = clock
+    this.#lookAfter(LOOK_MS)
   }
 
-  /** Hands on all lines that are complete by now. */
-  read(): void {
+  #lookAfter(delayMs: number): void {
+    this.#timer?.cancel()
     if (this.#closed) return
+    this.#timer = this.#clock.after(delayMs, () => {
+      // First, so that a look that fails is not the last one.
+      this.#lookAfter(Math.min(2 * delayMs, MAX_LOOK_MS))
+      if (this.read()) this.#lookAfter(LOOK_MS)
+    })
+  }
+
+  /** Hands on all lines that are complete by now. @returns whether anything was written since */
+  read(): boolean {
+    if (this.#closed) return false
+    const before = this.#position
     const chunk = Buffer.alloc(CHUNK_BYTES)
     for (;;) {
       const count = readSync(this.#reading, chunk, 0, CHUNK_BYTES, this.#position)
@@ -44,10 +59,12 @@ export class MemberOutput {
       this.#rest = (lines.pop() ?? '').slice(0, MAX_LINE_CHARACTERS)
       for (const line of lines) if (line !== '') this.#onLine(line)
     }
+    const hasNews = this.#position > before
     if (this.#position > MAX_FILE_BYTES && fstatSync(this.#reading).size === this.#position) {
       ftruncateSync(this.#reading)
       this.#position = 0
     }
+    return hasNews
   }
 
   /** Hands on what is left, and closes the file. */
@@ -56,7 +73,7 @@ export class MemberOutput {
     if (this.#rest !== '') this.#onLine(this.#rest)
     this.#rest = ''
     this.#closed = true
-    this.#timer.cancel()
+    this.#timer?.cancel()
     closeSync(this.descriptor)
     closeSync(this.#reading)
   }

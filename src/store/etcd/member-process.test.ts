@@ -19,6 +19,7 @@ import {
   codeOf,
   type LogFields,
   type Logger,
+  ManualClock,
   messageOf,
   seededRandom,
   silentLogger,
@@ -210,6 +211,23 @@ test('MemberOutput hands on whole lines, also of what is written in pieces, and 
   appendFileSync(path, 'four\nlast')
   output.close()
   assert.deepEqual(lines.slice(-2), ['four', 'last'])
+})
+
+test('MemberOutput looks seldom while nothing is written, and soon again once something is', () => {
+  const { folder } = place()
+  const path = join(folder, 'log')
+  const clock = new ManualClock()
+  const lines: string[] = []
+  const output = new MemberOutput(path, clock, (line) => lines.push(line))
+  clock.advance(60_000)
+  appendFileSync(path, 'one\n')
+  const writtenMs = clock.nowMs()
+  while (lines.length === 0) clock.advance(100)
+  assert.ok(clock.nowMs() - writtenMs <= 3_200)
+  appendFileSync(path, 'two\n')
+  clock.advance(100)
+  assert.deepEqual(lines, ['one', 'two'])
+  output.close()
 })
 
 const LINES = [

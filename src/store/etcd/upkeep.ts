@@ -15,7 +15,7 @@ import { EtcdClient, type EtcdClientOptions, isCompacted } from './client.ts'
 import { MEMBER_QUOTA_BYTES } from './member-arguments.ts'
 import { alarm, compact, defragment, type EtcdMethod, moveLeader, status } from './methods.ts'
 
-const LOOK_MS = 10_000
+const LOOK_MS = 30_000
 const CALL_MS = 5_000
 /** How long it may take to write a file of 8 GiB anew, on a slow disk. */
 const DEFRAGMENT_MS = 600_000
@@ -29,7 +29,7 @@ const WORTH_IT_WHEN_FULL = 0.02
 const WARNINGS = [0.5, 0.7, 0.9]
 const CALM = 0.4
 /** How many looks a short history covers: a server that loads gigabytes reads them as of the revision at which it began. */
-const HISTORY_LOOKS = 18
+const HISTORY_LOOKS = 6
 /** How long a start waits for others to make room. */
 const START_MS = 60_000
 const START_LOOK_MS = 500
@@ -90,12 +90,7 @@ export class EtcdUpkeep {
     if (this.#looking) return false
     this.#looking = true
     try {
-      const { alarms } = await this.#ask(this.#options.endpoints(), alarm, {
-        action: ETCD_ALARM_ACTION.list,
-        member: 0n,
-        alarm: 0,
-      })
-      const full = (alarms ?? []).filter((each) => each.alarm === ETCD_NO_SPACE).map(({ member }) => member)
+      const full = await this.#fullMembers()
       // A start waits for this, so only for what it cannot do without.
       if (this.#options.isOurs() && (full.length > 0 || this.#timer !== undefined)) await this.#keepRoom(full)
       return full.length > 0
@@ -107,6 +102,17 @@ export class EtcdUpkeep {
     } finally {
       this.#looking = false
     }
+  }
+
+  /** Those that refuse writes. Asking for alarms is a write to etcd's log, so a member is first asked whether there are any. */
+  async #fullMembers(): Promise<readonly bigint[]> {
+    const endpoints = this.#options.endpoints()
+    if (this.#timer !== undefined) {
+      const { errors } = await this.#ask(endpoints, status, {})
+      if ((errors ?? []).length === 0) return []
+    }
+    const { alarms } = await this.#ask(endpoints, alarm, { action: ETCD_ALARM_ACTION.list, member: 0n, alarm: 0 })
+    return (alarms ?? []).filter((each) => each.alarm === ETCD_NO_SPACE).map(({ member }) => member)
   }
 
   async #keepRoom(full: readonly bigint[]): Promise<void> {

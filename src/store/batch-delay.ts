@@ -1,9 +1,9 @@
 /**
  * How long a batch waits for more transactions.
  *
- * etcd needs about as long for a batch of one as for many, and who writes one thing after the other comes again as soon as it is
+ * etcd and a slow disk need about as long for a batch of one as for many, and who writes one thing after the other comes again as soon as it is
  * answered. So the next batch waits until as many have come as were in the last one and behind it, for a share of the time that
- * etcd took. The share grows while they come, up to twice that time, and shrinks when they do not, so that writers at random
+ * it took. The share grows while they come, up to twice that time, and shrinks when they do not, so that writers at random
  * times are not delayed. A writer that is alone never waits.
  */
 import type { Clock } from '#base'
