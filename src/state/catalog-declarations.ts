@@ -7,6 +7,7 @@ import {
   ConnectProxyConfig,
   HealthCheck,
   HealthCheckDefinition,
+  type Kind,
   Node,
   NodeCoordinate,
   NodeService,
@@ -14,7 +15,6 @@ import {
   VirtualAddress,
 } from '#codec'
 import { firstPart, joinKey, rawKey } from './keys.ts'
-import { deepFreeze } from './records.ts'
 import type { TableDeclaration } from './table.ts'
 
 export const nodeKey = (name: string): string => joinKey('nodes', foldCase(name))
@@ -31,9 +31,13 @@ export const nodesTable: TableDeclaration<Node> = {
   },
 }
 
-const NO_PROXY = deepFreeze(ConnectProxyConfig.of())
-const NO_CONNECT = deepFreeze(ServiceConnect.of())
-const NO_DEFINITION = deepFreeze(HealthCheckDefinition.of())
+// As they are in records where they were not sent, or said nothing.
+const { Proxy: NO_PROXY, Connect: NO_CONNECT } = NodeService.zero()
+const { Definition: NO_DEFINITION } = HealthCheck.zero()
+
+/** What takes the place of a part that says nothing, in whatever way. */
+const compacted = <T>(kind: Kind<T>, part: T, nothing: T): T =>
+  part !== nothing && kind.isEmpty(part) ? nothing : part
 
 /** The service that `service` is a way into: a proxy's destination, itself where it speaks mTLS on its own. */
 function connectTarget(service: NodeService): readonly string[] {
@@ -47,20 +51,19 @@ export const servicesTable: TableDeclaration<NodeService> = {
   fits: (service, key) => rawKey(firstPart(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
-    // Instances and their nodes.
-    name: { of: ({ Service }) => [foldCase(Service)] },
+    // Instances and their nodes; the wider lists show their checks, too.
+    name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
-    connect: { of: connectTarget },
-    // The same with their checks.
-    health: { of: ({ Service }) => [foldCase(Service)], slot: (name) => `services.name:${name}` },
-    connectHealth: { of: connectTarget, slot: (name) => `services.connect:${name}` },
+    connect: { of: connectTarget, wider: 'connectHealth' },
   },
   slots: (key) => [`services.node:${firstPart(key)}`],
-  compact: (service) => ({
-    ...service,
-    Proxy: ConnectProxyConfig.isEmpty(service.Proxy) ? NO_PROXY : service.Proxy,
-    Connect: ServiceConnect.isEmpty(service.Connect) ? NO_CONNECT : service.Connect,
-  }),
+  compact: (service) => {
+    const proxy = compacted(ConnectProxyConfig, service.Proxy, NO_PROXY)
+    const connect = compacted(ServiceConnect, service.Connect, NO_CONNECT)
+    return proxy === service.Proxy && connect === service.Connect
+      ? service
+      : { ...service, Proxy: proxy, Connect: connect }
+  },
 }
 
 /** The checks of one instance; with an empty ID those of the node itself. */
@@ -80,10 +83,10 @@ export const checksTable: TableDeclaration<HealthCheck> = {
     state: { of: ({ Status }) => [Status] },
   },
   slots: (key) => [`checks.node:${firstPart(key)}`],
-  compact: (check) => ({
-    ...check,
-    Definition: HealthCheckDefinition.isEmpty(check.Definition) ? NO_DEFINITION : check.Definition,
-  }),
+  compact: (check) => {
+    const definition = compacted(HealthCheckDefinition, check.Definition, NO_DEFINITION)
+    return definition === check.Definition ? check : { ...check, Definition: definition }
+  },
 }
 
 export const coordinatesTable: TableDeclaration<NodeCoordinate> = {

@@ -17,8 +17,11 @@ export function joinKey(table: string, ...parts: readonly string[]): string {
 }
 
 /** Joins parts that are valid already, or that are only compared, without checking them. */
-export function rawKey(...parts: readonly string[]): string {
-  return parts.join(SEPARATOR)
+export function rawKey(first = '', ...others: readonly string[]): string {
+  let key = first
+  // Much quicker than join(), for a key is made at every look at a record.
+  for (const part of others) key += SEPARATOR + part
+  return key
 }
 
 /** Returns the part before the first NUL, which is the node of a service, check or coordinate. */

@@ -149,8 +149,9 @@ for (const seed of [1, 2, 3]) {
     const engine = await openMemory()
     const state = await stateOver(engine)
     const follower = await stateOver(engine)
+    let late = follower
     t.after(async () => {
-      await Promise.all([state.close(), follower.close()])
+      await Promise.all([state.close(), follower.close(), late.close()])
       await engine.close()
     })
     let before = answers(state)
@@ -177,7 +178,13 @@ for (const seed of [1, 2, 3]) {
       }
       checkAgainstLists(state)
       if (step % 50 === 49) await checkReloaded(state, engine)
+      if (step === 200) late = await stateOver(engine)
       before = after
+    }
+    // It was loaded long ago and is asked for the first time.
+    for (const [at, { name, value, index }] of answers(late).entries()) {
+      assert.deepEqual(value, before[at]?.value, name)
+      assert.ok(index >= (before[at]?.index ?? 0), name)
     }
     await follower.consistent()
     assert.deepEqual(

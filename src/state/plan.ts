@@ -8,6 +8,7 @@
  */
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type Transaction, type Write } from '#store'
 import { stateError } from './errors.ts'
+import { isSameRecord } from './records.ts'
 import type { Row, Table } from './table.ts'
 import type { Tables } from './tables.ts'
 import type { RecordVersion, Topic } from './watches.ts'
@@ -17,15 +18,18 @@ const MAX_ROUND_KEYS = 96
 /** Most bytes of keys and values in a round; a larger record is a round of its own. */
 const MAX_ROUND_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_KEY_BYTES
 
-/** The value of slots and guards: only their revision counts. */
-const MARK = Buffer.from([1])
+/** What slots and guards hold: only their revision counts. */
+const MARK = { value: Buffer.from([1]) }
+const DELETED = { value: null }
 
 /** Thrown through the work when a round of a bulk deletion is full. */
 const ROUND_FULL = Symbol('round full')
 
-interface Planned {
-  readonly value: Buffer | null
-  readonly expect?: number
+/** The bytes to store and the record that they are; slots and guards have none. */
+type Stored = Pick<Write, 'value' | 'record'>
+
+interface Planned extends Stored {
+  readonly expect?: number | undefined
 }
 
 /** A transaction that is ready for the store, with the keys that it locks in the WriteGate. */
@@ -91,10 +95,10 @@ export class Plan {
     this.#revision = revision
     this.#resumed = resumed
     this.#whole = whole
-    this.#writes.clear()
-    this.#bulk.clear()
-    this.#conditions.clear()
-    this.#tombstones.clear()
+    // To clear an empty one costs as much as to make a new one.
+    for (const planned of [this.#writes, this.#bulk, this.#conditions, this.#tombstones]) {
+      if (planned.size > 0) planned.clear()
+    }
     this.#undo.length = 0
     this.#roundBytes = 0
     this.#roundFull = false
@@ -159,23 +163,26 @@ export class Plan {
     this.relyOnGuard(name)
   }
 
-  #write(into: Map<string, Planned>, key: string, value: Buffer | null, expect: number | undefined): void {
+  #write(into: Map<string, Planned>, key: string, { value, record }: Stored, expect: number | undefined): void {
     this.#conditions.delete(key)
     const other = into === this.#writes ? this.#bulk : this.#writes
     other.delete(key)
-    into.set(key, { value, expect })
+    into.set(key, { value, record, expect })
   }
 
   /** Puts a record. @returns whether that changes anything */
   put<T extends object>(table: Table<T>, key: string, given: T, { inherit, bulk }: PutOptions = {}): boolean {
     const old = table.get(key)
     const inherited = inherit ?? old?.inherited ?? 0
+    const isThere = (wanted: T) => old?.inherited === inherited && isSameRecord(old.value, wanted)
+    if (isThere(given)) return false
     const { bytes, record } = table.encode(given, key, inherited)
-    if (old && table.isStoredAs(old, record, bytes)) return false
+    // What was given may say the same in another way, as a list that is missing or empty.
+    if (isThere(record)) return false
     const created =
       old && 'CreateIndex' in old.value ? Number(old.value.CreateIndex) - this.#tables.base : this.#revision
     const next = table.stamp(record, key, created, this.#revision)
-    this.#plan(this.#placeFor(bulk, table.storedKey(key), bytes), table, key, old, next, bytes)
+    this.#plan(this.#placeFor(bulk, table.storedKey(key), bytes), table, key, old, next, { value: bytes, record })
     this.#endFullRound()
     return true
   }
@@ -184,7 +191,7 @@ export class Plan {
   delete<T extends object>(table: Table<T>, key: string, bulk = false): boolean {
     const old = table.get(key)
     if (old === undefined) return false
-    this.#plan(this.#placeFor(bulk, table.storedKey(key), null), table, key, old, undefined, null)
+    this.#plan(this.#placeFor(bulk, table.storedKey(key), null), table, key, old, undefined, DELETED)
     this.#endFullRound()
     return true
   }
@@ -223,21 +230,20 @@ export class Plan {
     key: string,
     old: Row<T> | undefined,
     next: Row<T> | undefined,
-    bytes: Buffer | null,
+    stored: Stored,
   ): void {
-    table.set(key, next)
-    this.#undo.push(() => table.set(key, old))
-    const stored = table.storedKey(key)
-    const before = this.#writes.get(stored) ?? this.#bulk.get(stored)
-    this.#write(into, stored, bytes, before ? before.expect : (old?.revision ?? 0))
+    table.tryOut(key, next, this.#undo)
+    const storedKey = table.storedKey(key)
+    const before = this.#writes.get(storedKey) ?? this.#bulk.get(storedKey)
+    this.#write(into, storedKey, stored, before ? before.expect : (old?.revision ?? 0))
     if (before || old === undefined) return
     // The final record decides which slots are left; until then these count towards the size of the round.
-    this.#tombstones.set(stored, () => table.tombstones(old, table.get(key)))
+    this.#tombstones.set(storedKey, () => table.tombstones(old, table.get(key)))
     if (into === this.#bulk) this.#addTombstones(into, table.tombstones(old, next))
   }
 
   #addTombstones(into: Map<string, Planned>, slots: Iterable<string>): void {
-    for (const slot of slots) into.set(this.#tables.left.keyOf(slot), { value: MARK })
+    for (const slot of slots) into.set(this.#tables.left.keyOf(slot), MARK)
   }
 
   /** Whether the work was ended because a round is full, by what it threw. */
@@ -265,8 +271,8 @@ export class Plan {
     const exclusive: string[] = []
     const keys: string[] = []
     const committed = partial ? this.#bulk : whole
-    for (const [key, { value, expect }] of committed) {
-      writes.push(expect === undefined ? { key, value } : { key, value, expect })
+    for (const [key, { value, record, expect }] of committed) {
+      writes.push({ key, value, record, expect })
       if (expect !== undefined) exclusive.push(key)
       keys.push(key)
     }
@@ -287,7 +293,7 @@ export class Plan {
   #fitted(writes: Map<string, Planned>): Map<string, Planned> {
     if (this.#bulk.size > 0 || writes.size <= MAX_TRANSACTION_KEYS) return writes
     const { left } = this.#tables
-    return new Map([...writes].filter(([key]) => !left.has(key))).set(left.keyOfEvery, { value: MARK })
+    return new Map([...writes].filter(([key]) => !left.has(key))).set(left.keyOfEvery, MARK)
   }
 
   #isTooMuch(writes: ReadonlyMap<string, Planned>): boolean {

@@ -55,28 +55,44 @@ export function decodeRecord<T extends object>(
   }
 }
 
-/**
- * Whether two records differ in a text, number, boolean or bytes, besides the indexes. Lists and maps are not compared, so false
- * does not mean that the records are equal.
- */
-export function differPlainly<T extends object>(one: T, other: T): boolean {
+/** Whether two records say the same, besides the indexes, which the store knows better. */
+export function isSameRecord<T extends object>(one: T, other: T): boolean {
   for (const name in one) {
-    if (name === 'CreateIndex' || name === 'ModifyIndex') continue
-    const left = one[name]
-    const right = other[name]
-    if (Buffer.isBuffer(left) && Buffer.isBuffer(right)) {
-      if (!left.equals(right)) return true
-    } else if (typeof left !== 'object' && left !== right) return true
+    if (name !== 'CreateIndex' && name !== 'ModifyIndex' && !isSame(one[name], other[name])) return false
   }
-  return false
+  return true
+}
+
+/** Whether two parts of records are equal. The order of keys does not count: they are stored sorted. */
+function isSame(one: unknown, other: unknown): boolean {
+  if (Object.is(one, other)) return true
+  if (!hasParts(one) || !hasParts(other) || Array.isArray(one) !== Array.isArray(other)) return false
+  if (Buffer.isBuffer(one)) return Buffer.isBuffer(other) && one.equals(other)
+  let parts = 0
+  for (const name in one) {
+    if (!Object.hasOwn(other, name) || !isSame(one[name], other[name])) return false
+    parts++
+  }
+  return parts === Object.keys(other).length
+}
+
+function hasParts(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null
 }
 
 /** Freezes a record and all within, but byte strings, which JavaScript cannot freeze. */
 export function deepFreeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || Object.isFrozen(value)) return value
-  for (const name in value) {
-    const part = value[name]
+  if (!Array.isArray(value)) return Object.freeze(freezeParts(value))
+  for (const part of value) deepFreeze(part)
+  return Object.freeze(value)
+}
+
+/** Freezes all within a record, and not the record itself: one that is frozen takes long to copy. */
+export function freezeParts<T extends object>(record: T): T {
+  for (const name in record) {
+    const part = record[name]
     if (typeof part === 'object') deepFreeze(part)
   }
-  return Object.freeze(value)
+  return record
 }

@@ -2,12 +2,20 @@
  * The state as stored records: dumped as of one index, and prepared to replace everything.
  *
  * A dump has the stored bytes, so it fits any engine and machine. A restore adapts what belongs to the store that it goes into:
- * the data set stays, the base of the indexes is such that none goes back, everything missing counts as just deleted, and serial
- * numbers of certificates go on far above those that may have been used since the dump.
+ * the data set stays and notes where its content began, the base of the indexes is such that none goes back, everything missing
+ * counts as just deleted, and serial numbers of certificates go on far above those that may have been used since the dump.
  */
-import { DataSet } from '#codec'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { DataSet, UNKNOWN_ORIGIN } from '#codec'
 import type { Content, Engine } from '#store'
-import { authorityKey, caAuthorityTable, StoredAuthority } from './ca-declarations.ts'
+import {
+  authorityKey,
+  caAuthorityTable,
+  caRootsTable,
+  rootsKey,
+  StoredAuthority,
+  StoredRoots,
+} from './ca-declarations.ts'
 import { decodeHeader, encodeHeader, HEADER_KEY, type Header, SCHEMA } from './index-base.ts'
 import { isOld } from './migrations.ts'
 import { dataSetKey, dataSetTable } from './operator-declarations.ts'
@@ -61,14 +69,23 @@ export async function* restored(
   dataSet: DataSet | undefined,
 ): AsyncGenerator<readonly Content[]> {
   const own: Content[] = [
-    ...(dataSet ? [{ key: DATA_SET_KEY, value: encodeRecord(DataSet, dataSet, 0) }] : []),
+    ...(dataSet ? [dataSetRecord(dataSet, UNKNOWN_ORIGIN)] : []),
     { key: ALL_LEFT_KEY, value: Buffer.from([1]) },
     { key: HEADER_KEY, value: encodeHeader(header) },
   ]
   const replaced = new Set(own.map(({ key }) => key))
+  let authority: StoredAuthority | undefined
   for await (const batch of records) {
     const next: Content[] = []
     for (const record of batch) {
+      // Both come before the data set, by the order of keys.
+      if (record.key === AUTHORITY_KEY) authority = authorityIn(record)
+      if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
+        own[0] = dataSetRecord(dataSet, '')
+      }
+      if (dataSet && record.key === DATA_SET_KEY && own[0]?.key === DATA_SET_KEY) {
+        own[0] = dataSetRecord(dataSet, originIn(record))
+      }
       while (own[0] && Buffer.compare(Buffer.from(own[0].key), Buffer.from(record.key)) <= 0)
         next.push(...own.splice(0, 1))
       if (!replaced.has(record.key)) next.push(adapted(record))
@@ -78,11 +95,41 @@ export async function* restored(
   if (own.length > 0) yield own
 }
 
+const dataSetRecord = (dataSet: DataSet, Origin: string): Content => {
+  return { key: DATA_SET_KEY, value: encodeRecord(DataSet, { ...dataSet, Origin }, 0) }
+}
+
+function originIn({ value }: Content): string {
+  const { ID, Origin } = decodeRecord(DataSet, dataSetTable.name, dataSetKey, value)
+  return Origin || ID
+}
+
 const AUTHORITY_KEY = `${caAuthorityTable.name}/${authorityKey}`
+const ROOTS_KEY = `${caRootsTable.name}/${rootsKey}`
+
+const authorityIn = ({ value }: Content): StoredAuthority =>
+  decodeRecord(StoredAuthority, caAuthorityTable.name, authorityKey, value)
+const rootsIn = ({ value }: Content): StoredRoots => decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
+
+/**
+ * Whether a dump has the key of the root in force, as that of a primary has. Everybody may read roots: with them alone, a dump that does
+ * not say where its data began could be made to pass for that of another datacenter, and its secondaries would follow.
+ */
+function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | undefined): boolean {
+  const root = Roots?.find(({ Active }) => Active)
+  if (root === undefined || !authority?.KeyPEM) return false
+  try {
+    const certificate = new X509Certificate(root.RootCert)
+    const isItself = certificate.fingerprint.toLowerCase() === root.ID.toLowerCase()
+    return isItself && certificate.checkPrivateKey(createPrivateKey(authority.KeyPEM))
+  } catch {
+    return false
+  }
+}
 
 function adapted(record: Content): Content {
   if (record.key !== AUTHORITY_KEY) return record
-  const authority = decodeRecord(StoredAuthority, caAuthorityTable.name, authorityKey, record.value)
+  const authority = authorityIn(record)
   const NextSerial = authority.NextSerial + SKIPPED_SERIALS
   return { key: record.key, value: encodeRecord(StoredAuthority, { ...authority, NextSerial }, authority.CreateIndex) }
 }

@@ -1,7 +1,8 @@
 /**
  * The list of services: names and the tags of their instances, kept so that it changes only when one of these does.
  *
- * The order of tags is that of the instances, so it is made anew for a name whose instances changed, and compared.
+ * The order of tags is that of the instances, so it is made anew for a name whose instances changed, and compared. How often
+ * each spelling and tag occurs is counted: then it takes as many instances as have all of them, mostly one.
  */
 import { foldCase } from '#base'
 import type { NodeService } from '#codec'
@@ -17,6 +18,8 @@ export class ServiceNames {
   readonly #services: Table<NodeService>
   /** Maps a folded name to the spellings in use and their tags. */
   readonly #tags = new Map<string, Names>()
+  /** How many instances have a spelling, or a tag under it, by folded name. */
+  readonly #counts = new Map<string, Map<string, number>>()
   readonly #suspects = new Set<string>()
   #list: Names | undefined
   #index = 0
@@ -30,14 +33,28 @@ export class ServiceNames {
     const sameList =
       old && next && old.value.Service === next.value.Service && sameTags(old.value.Tags ?? [], next.value.Tags ?? [])
     if (sameList) return
-    for (const row of [old, next]) if (row) this.#suspects.add(foldCase(row.value.Service))
+    if (old) this.#count(old.value, -1)
+    if (next) this.#count(next.value, 1)
+  }
+
+  #count({ Service, Tags }: NodeService, by: number): void {
+    const name = foldCase(Service)
+    this.#suspects.add(name)
+    const counts = this.#counts.get(name) ?? new Map<string, number>()
+    this.#counts.set(name, counts)
+    for (const one of [Service, ...(Tags ?? []).map((tag) => `${Service}\0${tag}`)]) {
+      const count = (counts.get(one) ?? 0) + by
+      if (count === 0) counts.delete(one)
+      else counts.set(one, count)
+    }
+    if (counts.size === 0) this.#counts.delete(name)
   }
 
   /** Called once all changes are in the table. @returns whether the list changed */
   update(index: number): boolean {
     let changed = false
     for (const name of this.#suspects) {
-      const tags = this.#tagsOf(name)
+      const tags = this.#tagsOf(name, this.#counts.get(name)?.size)
       if (sameNames(this.#tags.get(name), tags)) continue
       changed = true
       if (tags === undefined) this.#tags.delete(name)
@@ -56,14 +73,20 @@ export class ServiceNames {
     this.#index = Math.max(this.#index, index)
   }
 
-  #tagsOf(name: string): Names | undefined {
+  /** @param total - how many spellings and tags there are, where that is known: no more are looked for */
+  #tagsOf(name: string, total = Number.POSITIVE_INFINITY): Names | undefined {
     const rows = this.#services.bucket('name', name)
     if (rows === undefined || rows.size === 0) return undefined
     const tags = new Map<string, Set<string>>()
+    let found = 0
     for (const { value } of rows) {
       const own = tags.get(value.Service) ?? new Set()
+      found -= own.size
+      if (!tags.has(value.Service)) found++
       for (const tag of value.Tags ?? []) own.add(tag)
       tags.set(value.Service, own)
+      found += own.size
+      if (found >= total) break
     }
     return new Map([...tags].map(([spelling, own]) => [spelling, Object.freeze([...own])]))
   }

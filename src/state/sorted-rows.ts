@@ -13,8 +13,14 @@ export interface Ordered {
 }
 
 export class SortedRows<R extends Ordered> {
-  readonly #chunks: R[][] = []
-  #size = 0
+  readonly #chunks: R[][]
+  #size: number
+
+  constructor(first?: R) {
+    // Most lists have one or few rows, and an empty one would take room for many with the first.
+    this.#chunks = first ? [[first]] : []
+    this.#size = this.#chunks.length
+  }
 
   get size(): number {
     return this.#size
@@ -24,6 +30,9 @@ export class SortedRows<R extends Ordered> {
   #chunkAt(order: string): number {
     let low = 0
     let high = this.#chunks.length - 1
+    // A load puts rows in order.
+    const last = this.#chunks[high]?.[0]
+    if (last !== undefined && last.order <= order) return high
     while (low < high) {
       const middle = (low + high + 1) >>> 1
       const first = this.#chunks[middle]?.[0]

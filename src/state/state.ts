@@ -57,9 +57,10 @@ interface Run<T> {
   readonly planned: PlannedTransaction | undefined
 }
 
-/** A run that may be committed: its keys are held until they are released. */
+/** A run that may be committed: its keys are held until they are released. Or one that has to wait for a key. */
 interface Turn<T> extends Run<T> {
   readonly release: (() => void) | undefined
+  readonly blockedBy?: string | undefined
 }
 
 /** The one way to a datacenter's data: `read()` and `write()` hand a transaction to a function. */
@@ -212,7 +213,12 @@ export class State {
       const begunAt = this.#follower.revision
       let turn: Turn<T>
       try {
-        turn = await this.#runInTurn(work, { ...options, resumed }, conflicts > 0)
+        const how = { ...options, resumed }
+        turn = this.#runOnce(work, how, conflicts > 0)
+        while (turn.blockedBy !== undefined) {
+          await this.#gate.turn(turn.blockedBy)
+          turn = this.#runOnce(work, how, conflicts > 0, turn.blockedBy)
+        }
       } catch (error) {
         if (await mustRunAgain(begunAt)) continue
         throw error
@@ -243,25 +249,23 @@ export class State {
     return { value: outcome.value, index: this.index }
   }
 
-  /** Runs the work as soon as nobody else holds the keys it wants, and holds them then. */
-  async #runInTurn<T>(work: (tx: WriteTx) => T, how: RunOptions, holdAll: boolean): Promise<Turn<T>> {
-    let turnOf: string | undefined
-    for (;;) {
-      const waited = turnOf
-      try {
-        const run = this.#run(work, how)
-        if (run.planned === undefined) return { ...run, release: undefined }
-        turnOf = this.#gate.blockedBy(run.planned.keys, waited)
-        if (turnOf === undefined) {
-          // After a conflict also keys that it only relies on: else other writers could keep it from ever succeeding.
-          const held = holdAll ? run.planned.keys : run.planned.exclusive
-          this.#gate.hold(held)
-          return { ...run, release: () => this.#gate.release(held) }
-        }
-      } finally {
-        if (waited !== undefined) this.#gate.passOn(waited)
-      }
-      await this.#gate.turn(turnOf)
+  /**
+   * Runs the work, and holds the keys it wants unless somebody else does.
+   *
+   * @param turnOf - the key whose turn it has waited for
+   */
+  #runOnce<T>(work: (tx: WriteTx) => T, how: RunOptions, holdAll: boolean, turnOf?: string): Turn<T> {
+    try {
+      const run = this.#run(work, how)
+      if (run.planned === undefined) return { ...run, release: undefined }
+      const blockedBy = this.#gate.blockedBy(run.planned.keys, turnOf)
+      if (blockedBy !== undefined) return { ...run, release: undefined, blockedBy }
+      // After a conflict also keys that it only relies on: else other writers could keep it from ever succeeding.
+      const held = holdAll ? run.planned.keys : run.planned.exclusive
+      this.#gate.hold(held)
+      return { ...run, release: () => this.#gate.release(held) }
+    } finally {
+      if (turnOf !== undefined) this.#gate.passOn(turnOf)
     }
   }
 

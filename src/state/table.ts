@@ -3,20 +3,13 @@
  *
  * Declared by name, key, shape and indexes; everything else (stored form, topics, the index of what is no longer there)
  * follows. `set()` changes rows and buckets only; `touch()` and `leave()` say at which index they changed, so that a
- * write can try its changes out and take them back without a trace.
+ * write can try its changes out and take them back without a trace. Most writes look at single records only, so what is
+ * tried out comes into the buckets when one is read.
  */
 import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
 import { orderOf } from './keys.ts'
-import {
-  createIndexOf,
-  decodeRecord,
-  deepFreeze,
-  differPlainly,
-  encodeRecord,
-  type RecordShape,
-  withIndexes,
-} from './records.ts'
+import { createIndexOf, decodeRecord, encodeRecord, freezeParts, type RecordShape, withIndexes } from './records.ts'
 import type { Slots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { Topic } from './watches.ts'
@@ -40,6 +33,8 @@ export interface IndexDeclaration<T> {
   of(record: T, key: string): readonly string[]
   /** The slot of a value, by name: where a coarser one than its own will do, a deletion writes fewer keys. */
   slot?(value: string): string
+  /** The name of a second list of the same rows, for those who read more of them than the first one shows. */
+  readonly wider?: string
 }
 
 export interface TableDeclaration<T extends object> {
@@ -55,10 +50,35 @@ export interface TableDeclaration<T extends object> {
   compact?(record: T): T
 }
 
-export interface Bucket<T> {
+/** The rows under one value of an index. */
+interface Bucket<T> {
   readonly rows: SortedRows<Row<T>>
-  /** Highest index that changed what is read through it. */
-  index: number
+  /** Highest index that changed what is read through it; undefined since a load, until it is asked for. */
+  index: number | undefined
+  /** The same of the wider list. */
+  widerIndex: number | undefined
+}
+
+interface Index<T> {
+  readonly name: string
+  readonly declaration: IndexDeclaration<T>
+  readonly buckets: Map<string, Bucket<T>>
+}
+
+/** What is read of the buckets of an index under one name. */
+interface List<T> {
+  readonly of: Index<T>
+  readonly changed: 'index' | 'widerIndex'
+}
+
+interface TableOptions<T> {
+  readonly slots: Slots
+  /** What is added to a revision to make an index. */
+  readonly base: number
+  /** Hears of every row that comes or goes, tried out or real. */
+  readonly onSet?: ((row: Row<T>) => void) | undefined
+  /** The highest index of a row and of what a list shows with it; by default that of the row. */
+  readonly lastChange?: ((row: Row<T>, list: string) => number) | undefined
 }
 
 /** Where the topics that changed are collected, and at which index. */
@@ -76,44 +96,54 @@ export class Table<T extends object> {
   readonly name: string
   readonly #slots: Slots
   readonly #base: number
-  readonly #onSet: ((row: Row<T>) => void) | undefined
+  readonly #onSet: TableOptions<T>['onSet']
+  readonly #lastChange: NonNullable<TableOptions<T>['lastChange']>
   readonly #rows = new Map<string, Row<T>>()
   readonly #sorted = new SortedRows<Row<T>>()
-  readonly #buckets: ReadonlyMap<string, { declaration: IndexDeclaration<T>; buckets: Map<string, Bucket<T>> }>
-  /** Maps bytes that were encoded here to their records, since the same bytes come back in the stream. */
-  readonly #written = new WeakMap<Uint8Array, T>()
+  /** What a write tries out and no list shows yet; undefined: deleted. */
+  readonly #tried = new Map<string, Row<T> | undefined>()
+  readonly #indexes: readonly Index<T>[]
+  readonly #lists = new Map<string, List<T>>()
   #index = 0
+  #undo: (() => void)[] = []
 
-  /**
-   * @param base - what is added to a revision to make an index
-   * @param onSet - hears of every row that comes or goes, tried out or real
-   */
-  constructor(declaration: TableDeclaration<T>, slots: Slots, base: number, onSet?: (row: Row<T>) => void) {
+  constructor(declaration: TableDeclaration<T>, { slots, base, onSet, lastChange }: TableOptions<T>) {
     this.#onSet = onSet
+    this.#lastChange = lastChange ?? (({ revision }) => revision + base)
     this.declaration = declaration
     this.name = declaration.name
     this.#slots = slots
     this.#base = base
-    this.#buckets = new Map(
-      Object.entries(declaration.indexes).map(([name, index]) => [name, { declaration: index, buckets: new Map() }]),
-    )
+    this.#indexes = Object.entries(declaration.indexes).map(([name, index]) => ({
+      name,
+      declaration: index,
+      buckets: new Map(),
+    }))
+    for (const index of this.#indexes) {
+      this.#lists.set(index.name, { of: index, changed: 'index' })
+      const { wider } = index.declaration
+      if (wider) this.#lists.set(wider, { of: index, changed: 'widerIndex' })
+    }
   }
 
   get(key: string): Row<T> | undefined {
-    return this.#rows.get(key)
+    return this.#tried.has(key) ? this.#tried.get(key) : this.#rows.get(key)
   }
 
   get rows(): SortedRows<Row<T>> {
+    this.listTried()
     return this.#sorted
   }
 
-  bucket(index: string, value: string): SortedRows<Row<T>> | undefined {
-    return this.#buckets.get(index)?.buckets.get(value)?.rows
+  bucket(list: string, value: string): SortedRows<Row<T>> | undefined {
+    this.listTried()
+    return this.#lists.get(list)?.of.buckets.get(value)?.rows
   }
 
   /** The values of an index that rows stand under. */
   valuesOf(index: string): readonly string[] {
-    const buckets = this.#buckets.get(index)?.buckets ?? new Map<string, Bucket<T>>()
+    this.listTried()
+    const buckets = this.#lists.get(index)?.of.buckets ?? new Map<string, Bucket<T>>()
     return [...buckets].filter(([, { rows }]) => rows.size > 0).map(([value]) => value)
   }
 
@@ -121,42 +151,72 @@ export class Table<T extends object> {
     return `${this.name}/${key}`
   }
 
-  /** The row that stored bytes make. @throws STATE_RECORD_CORRUPT */
-  row(key: string, bytes: Uint8Array, createRevision: number, revision: number): Row<T> {
-    return this.stamp(this.#written.get(bytes) ?? this.#decode(key, bytes), key, createRevision, revision)
-  }
-
-  /** The bytes to store, and the record as every reader of them will see it. `inherited`: see Row. */
-  encode(record: T, key: string, inherited: number): { bytes: Buffer; record: T } {
-    const bytes = encodeRecord(this.declaration.shape, record, inherited)
-    const decoded = this.#decode(key, bytes)
-    this.#written.set(bytes, decoded)
-    return { bytes, record: decoded }
-  }
-
-  /** Whether a row's record is stored as these bytes, which say `record`. */
-  isStoredAs(row: Row<T>, record: T, bytes: Buffer): boolean {
-    if (differPlainly(row.value, record)) return false
-    return encodeRecord(this.declaration.shape, row.value, row.inherited).equals(bytes)
-  }
-
-  #decode(key: string, bytes: Uint8Array): T {
+  /** The record that stored bytes are. @throws STATE_RECORD_CORRUPT */
+  decode(key: string, bytes: Uint8Array): T {
     const { shape, compact } = this.declaration
     const decoded = decodeRecord(shape, this.name, key, bytes)
     if (!this.declaration.fits(decoded, key)) {
       throw stateError('STATE_RECORD_CORRUPT', { table: this.name, key, reason: 'it is stored under another key' })
     }
-    return compact ? compact(decoded) : decoded
+    return freezeParts(compact ? compact(decoded) : decoded)
   }
 
+  /** The bytes to store, and the record as every reader of them will see it. `inherited`: see Row. */
+  encode(record: T, key: string, inherited: number): { bytes: Buffer; record: T } {
+    const bytes = encodeRecord(this.declaration.shape, record, inherited)
+    return { bytes, record: this.decode(key, bytes) }
+  }
+
+  /** The row that a decoded record makes. */
   stamp(record: T, key: string, createRevision: number, revision: number): Row<T> {
     const inherited = createIndexOf(record)
     const indexes = {
       CreateIndex: inherited > 0 ? inherited : createRevision + this.#base,
       ModifyIndex: revision + this.#base,
     }
-    const value = deepFreeze(withIndexes(this.declaration.shape, record, indexes))
+    const value = Object.freeze(withIndexes(this.declaration.shape, record, indexes))
     return { key, order: orderOf(key), value, revision, inherited, instance: undefined }
+  }
+
+  /**
+   * Shows a row, or that there is none, until it is taken back.
+   *
+   * @param undo - gets what takes it back, to be called in reverse order
+   */
+  tryOut(key: string, row: Row<T> | undefined, undo: (() => void)[]): void {
+    this.#tried.set(key, row)
+    this.#undo = undo
+    undo.push(() => void this.#tried.delete(key))
+  }
+
+  /** Brings what is tried out into the lists. */
+  listTried(): void {
+    if (this.#tried.size === 0) return
+    const tried = [...this.#tried]
+    this.#tried.clear()
+    for (const [key, row] of tried) {
+      const old = this.set(key, row)
+      this.#undo.push(() => this.set(key, old))
+    }
+  }
+
+  /** Takes in a row of a load, which come in order. When its lists changed last is found out when somebody asks. */
+  load(row: Row<T>): void {
+    this.#index = Math.max(this.#index, row.revision + this.#base)
+    this.#link(row, undefined)
+  }
+
+  /** @param index - when the buckets changed that are made for it */
+  #link(row: Row<T>, index: number | undefined): void {
+    this.#rows.set(row.key, row)
+    this.#sorted.put(row)
+    for (const { declaration, buckets } of this.#indexes) {
+      for (const value of declaration.of(row.value, row.key)) {
+        const bucket = buckets.get(value)
+        if (bucket) bucket.rows.put(row)
+        else buckets.set(value, { rows: new SortedRows(row), index, widerIndex: index })
+      }
+    }
   }
 
   /** Puts a row or takes it away (undefined); returns the one that was there. Buckets that empty stay until leave(). */
@@ -167,11 +227,7 @@ export class Table<T extends object> {
       this.#unlink(old, row)
     }
     if (row) {
-      this.#rows.set(key, row)
-      this.#sorted.put(row)
-      for (const { declaration, buckets } of this.#buckets.values()) {
-        for (const value of declaration.of(row.value, key)) bucketFor(buckets, value).rows.put(row)
-      }
+      this.#link(row, 0)
     } else if (old) {
       this.#rows.delete(key)
       this.#sorted.delete(old.order)
@@ -181,7 +237,7 @@ export class Table<T extends object> {
   }
 
   #unlink(old: Row<T>, next: Row<T> | undefined): void {
-    for (const { declaration, buckets } of this.#buckets.values()) {
+    for (const { declaration, buckets } of this.#indexes) {
       const left = declaration.of(old.value, old.key)
       if (left.length === 0) continue
       const stay = next ? declaration.of(next.value, next.key) : []
@@ -199,7 +255,7 @@ export class Table<T extends object> {
   touch(row: Row<T>, touch: Touch): void {
     touch.touched?.add(recordTopicId(this.name, row.key))
     this.touchAll(touch)
-    this.touchLists(row, touch, this.#buckets.keys())
+    this.touchLists(row, touch, this.#lists.keys())
   }
 
   touchAll(touch: Touch): void {
@@ -207,15 +263,16 @@ export class Table<T extends object> {
     this.#index = Math.max(this.#index, touch.index)
   }
 
-  /** Notes that the lists have changed in which these indexes show the row. */
-  touchLists(row: Row<T>, touch: Touch, indexes: Iterable<string>): void {
-    for (const name of indexes) {
-      const index = this.#buckets.get(name)
-      if (index === undefined) continue
-      for (const value of index.declaration.of(row.value, row.key)) {
+  /** Notes that these lists have changed, where they show the row. */
+  touchLists(row: Row<T>, touch: Touch, lists: Iterable<string>): void {
+    for (const name of lists) {
+      const list = this.#lists.get(name)
+      if (list === undefined) continue
+      for (const value of list.of.declaration.of(row.value, row.key)) {
         touch.touched?.add(bucketTopicId(this.name, name, value))
-        const bucket = index.buckets.get(value)
-        if (bucket) bucket.index = Math.max(bucket.index, touch.index)
+        const bucket = list.of.buckets.get(value)
+        // Nothing that was loaded has a higher index.
+        if (bucket) bucket[list.changed] = Math.max(bucket[list.changed] ?? 0, touch.index)
       }
     }
   }
@@ -223,7 +280,7 @@ export class Table<T extends object> {
   /** Keeps the index of what a row departed from, and drops the buckets that it left empty. */
   leave(old: Row<T>, next: Row<T> | undefined, revision: number): void {
     for (const slot of this.tombstones(old, next)) this.#slots.raise(slot, revision)
-    for (const { declaration, buckets } of this.#buckets.values()) {
+    for (const { declaration, buckets } of this.#indexes) {
       for (const value of declaration.of(old.value, old.key)) {
         if (buckets.get(value)?.rows.size === 0) buckets.delete(value)
       }
@@ -237,7 +294,7 @@ export class Table<T extends object> {
       slots.add(this.name)
       for (const slot of this.#recordSlots(old.key)) slots.add(slot)
     }
-    for (const [name, { declaration }] of this.#buckets) {
+    for (const { name, declaration } of this.#indexes) {
       const left = declaration.of(old.value, old.key)
       if (left.length === 0) continue
       const stay = next ? declaration.of(next.value, next.key) : []
@@ -276,27 +333,25 @@ export class Table<T extends object> {
     }
   }
 
-  bucketTopic(index: string, value: string): Topic {
-    const slot = this.#bucketSlot(index, value)
-    const buckets = this.#buckets.get(index)?.buckets
+  bucketTopic(name: string, value: string): Topic {
+    const list = this.#lists.get(name)
+    const slot = this.#bucketSlot(list?.of.name ?? name, value)
     return {
-      id: bucketTopicId(this.name, index, value),
-      index: () => Math.max(buckets?.get(value)?.index ?? 0, this.slotIndex(slot)),
+      id: bucketTopicId(this.name, name, value),
+      index: () => Math.max(list ? this.#listIndex(name, list, value) : 0, this.slotIndex(slot)),
     }
+  }
+
+  #listIndex(name: string, { of, changed }: List<T>, value: string): number {
+    const bucket = of.buckets.get(value)
+    if (bucket === undefined) return 0
+    bucket[changed] ??= bucket.rows.map((row) => this.#lastChange(row, name)).reduce((a, b) => Math.max(a, b), 0)
+    return bucket[changed]
   }
 
   allTopic(): Topic {
     return { id: this.name, index: () => Math.max(this.#index, this.slotIndex(this.name)) }
   }
-}
-
-function bucketFor<T>(buckets: Map<string, Bucket<T>>, value: string): Bucket<T> {
-  let bucket = buckets.get(value)
-  if (bucket === undefined) {
-    bucket = { rows: new SortedRows(), index: 0 }
-    buckets.set(value, bucket)
-  }
-  return bucket
 }
 
 function recordTopicId(table: string, key: string): string {

@@ -68,7 +68,7 @@ import {
   sessionsTable,
 } from './session-declarations.ts'
 import { Slots } from './slots.ts'
-import { type Row, Table, type TableDeclaration, type Touch } from './table.ts'
+import { type Row, Table, type TableDeclaration, type Touch, values } from './table.ts'
 import { prefixTopicId, type Topic } from './watches.ts'
 
 /** The indexes whose lists show an instance with its node, and those whose lists show it with its checks too. */
@@ -79,8 +79,6 @@ const WITH_CHECKS = ['health', 'connectHealth']
 interface Applier {
   load(key: string, record: StoredRecord): void
   prepare(key: string, change: Change, touch: Touch): () => void
-  /** Says of each row that it changed when it was written. */
-  settle(): void
   /** Returns a record as the API shows it. */
   json(key: string, value: Uint8Array): Json
 }
@@ -90,6 +88,8 @@ interface Join<T> {
   affected(row: Row<T>): readonly Row<NodeService>[]
   readonly lists: readonly string[]
   changed?(old: Row<T> | undefined, next: Row<T> | undefined): void
+  /** See TableOptions. */
+  lastChange?(row: Row<T>, list: string): number
 }
 
 /** All tables of one datacenter. Changes are applied to them in place; loading anew makes a new object. */
@@ -131,6 +131,7 @@ export class Tables {
       affected: (row) => [row],
       lists: [],
       changed: (old, next) => this.names.suspect(old, next),
+      lastChange: (row, list) => this.#lastChange(row, list),
     })
     this.nodes = this.#add(nodesTable, { affected: ({ key }) => this.#onNode(key), lists: WITH_NODE })
     this.checks = this.#add(checksTable, { affected: (row) => this.#checked(row), lists: WITH_CHECKS })
@@ -162,7 +163,12 @@ export class Tables {
     const forget = (row: Row<T>) => {
       for (const shown of join?.affected(row) ?? []) shown.instance = undefined
     }
-    const table = new Table(declaration, this.left, this.base, join && forget)
+    const table = new Table(declaration, {
+      slots: this.left,
+      base: this.base,
+      onSet: join && forget,
+      lastChange: join?.lastChange,
+    })
     const touchJoined = (row: Row<T>, touch: Touch) => {
       if (join === undefined || join.lists.length === 0) return
       const affected = join.affected(row)
@@ -178,21 +184,18 @@ export class Tables {
       if (old) table.leave(old, next, touch.revision)
     }
     this.#appliers.set(declaration.name, {
-      load: (key, record) => {
-        table.set(key, table.row(key, record.value, record.createRevision, record.modRevision))
+      load: (key, { value, createRevision, modRevision }) => {
+        table.load(table.stamp(table.decode(key, value), key, createRevision, modRevision))
       },
-      prepare: (key, { value, createRevision, modRevision }, touch) => {
-        const next = value === null ? undefined : table.row(key, value, createRevision, modRevision)
+      prepare: (key, { value, record, createRevision, modRevision }, touch) => {
+        // What comes with a change of this table was encoded by it.
+        const decoded = value === null ? undefined : ((record as T | undefined) ?? table.decode(key, value))
+        const next = decoded && table.stamp(decoded, key, createRevision, modRevision)
         return () => {
           const old = table.set(key, next)
           touch.touchPrefixes?.(table.name, key)
           join?.changed?.(old, next)
           changed(old, next, touch)
-        }
-      },
-      settle: () => {
-        for (const row of table.rows) {
-          changed(undefined, row, { index: row.revision + this.base, revision: row.revision })
         }
       },
       json: (key, value) => {
@@ -212,6 +215,18 @@ export class Tables {
     if (value.ServiceID === '') return this.#onNode(node)
     const row = this.services.get(serviceKey(node, value.ServiceID))
     return row ? [row] : []
+  }
+
+  /** The highest index of what a list shows of an instance: of itself, its node and, in some, its checks. */
+  #lastChange(row: Row<NodeService>, list: string): number {
+    const node = firstPart(row.key)
+    const shown = [row.revision + this.base]
+    if (WITH_NODE.includes(list)) shown.push(this.nodes.get(node)?.value.ModifyIndex ?? 0)
+    if (WITH_CHECKS.includes(list)) {
+      shown.push(this.checks.slotIndex(`checks.node:${node}`))
+      for (const { ModifyIndex } of this.instance(row)?.Checks ?? []) shown.push(ModifyIndex)
+    }
+    return shown.reduce((highest, index) => Math.max(highest, index))
   }
 
   /** Takes in one record of a load; settle() ends it. @throws STATE_RECORD_CORRUPT */
@@ -238,14 +253,12 @@ export class Tables {
     return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: storedKey.slice(slash + 1) }
   }
 
-  /** Finds the index of every list, and of the list of services, after the last record was loaded. */
+  /** Finds out what is known of all services, after the last record was loaded. */
   settle(): void {
-    for (const applier of this.#appliers.values()) applier.settle()
-    for (const row of this.services.rows) {
-      const index = this.checks.slotIndex(`checks.node:${firstPart(row.key)}`)
-      this.services.touchLists(row, { index, revision: index }, WITH_CHECKS)
-      this.names.suspect(undefined, row)
+    for (const { key, revision } of this.nodes.rows) {
+      if (this.services.bucket('node', key)) this.services.touchAll({ index: revision + this.base, revision })
     }
+    for (const row of this.services.rows) this.names.suspect(undefined, row)
     // No later than the last change of any instance; when the list itself changed last is not stored.
     this.names.update(this.services.allTopic().index())
     this.names.raise(this.services.allTopic().index())
@@ -284,13 +297,17 @@ export class Tables {
 
   /** The checks of an instance: its node's, then its own. */
   checksOf(node: string, serviceId: string): readonly HealthCheck[] {
-    const ofNode = this.checks.bucket('instance', instanceKey(node, ''))?.map((row) => row.value) ?? []
+    const ofNode = values(this.checks.bucket('instance', instanceKey(node, '')))
     if (serviceId === '') return ofNode
-    return ofNode.concat(this.checks.bucket('instance', instanceKey(node, serviceId))?.map((row) => row.value) ?? [])
+    const own = values(this.checks.bucket('instance', instanceKey(node, serviceId)))
+    return ofNode.length === 0 ? own : ofNode.concat(own)
   }
 
   /** An instance with its node and its checks; the same object until one of them changes. */
   instance(row: Row<NodeService>): CheckServiceNode | undefined {
+    // With them, what a write tries out reaches the instances that show it.
+    this.nodes.listTried()
+    this.checks.listTried()
     if (row.instance) return row.instance
     const nodeKey = firstPart(row.key)
     const node = this.nodes.get(nodeKey)?.value

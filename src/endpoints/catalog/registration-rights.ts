@@ -7,6 +7,7 @@
  * name that gateways have by custom, which no workload is called; any other name needs `mesh:write`. What takes the place
  * of another record needs the right to write that one as well.
  */
+import { manageAll } from '#acl'
 import { foldCase } from '#base'
 import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
 import type { ReadTx } from '#state'
@@ -111,6 +112,7 @@ function requireRightsToChecks(rights: Rights, { services, checks, held }: Regis
  * @throws HanseError PERMISSION_DENIED
  */
 export function requireRightsToRegisterNode(rights: Rights, args: RegisterRequest, tx: ReadTx): void {
+  if (rights.allows === manageAll) return
   const services = args.Service === null ? [] : [{ ...args.Service, ID: args.Service.ID || args.Service.Service }]
   const checks = (args.Checks ?? []).concat(args.Check ?? [])
   const registration = {

@@ -9,7 +9,7 @@
 import { type Clock, foldCase, type Logger, messageOf, type Timer } from '#base'
 import { type NodeService, ServiceSpecificRequest, string, VirtualAddress } from '#codec'
 import { calledName, namedPorts, parseUpstreamId, upstreamId } from '#mesh'
-import type { ReadTx, ServiceInstance, State, WriteTx } from '#state'
+import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
 import { callOperation } from '../operation.ts'
 import { requireServiceRead } from '../visible.ts'
 import { linksOf } from './gateway-links.ts'
@@ -58,7 +58,11 @@ function dueIn(tx: ReadTx, datacenter: string): Due {
   const held = tx.virtualAddresses.all().map(({ Service }) => Service)
   const unused = held.filter((name) => !wanted.has(foldCase(name)) && tx.services.named(name).length === 0)
   for (const name of held) wanted.delete(foldCase(name))
-  const untold = tx.services.all().filter(({ service }) => withVirtualAddresses(tx, service) !== service)
+  const isUntold = (service: NodeService) => withVirtualAddresses(tx, service) !== service
+  // Mostly there are none: their nodes are looked up only where there are.
+  const untold = tx.services.records().some(isUntold)
+    ? tx.services.all().filter(({ service }) => isUntold(service))
+    : []
   return { missing: [...wanted.values()], unused, untold }
 }
 
@@ -92,8 +96,13 @@ export function servicesInMesh(tx: ReadTx): readonly string[] {
 
 /** Gives out and takes back what is due, up to a limit. @returns whether anything was */
 export async function assignVirtualAddresses(state: State): Promise<boolean> {
-  const due = state.read((tx) => dueIn(tx, state.datacenter)).value
-  if (!isDue(due)) return false
+  return (await assignDue(state)) === undefined
+}
+
+/** @returns the watch of a reading in which nothing was due */
+async function assignDue(state: State): Promise<Watch | undefined> {
+  const { value: due, watch } = state.read((tx) => dueIn(tx, state.datacenter))
+  if (!isDue(due)) return watch
   await state.write((tx) => {
     for (const name of due.unused.slice(0, PER_COMMIT)) tx.deleteVirtualAddress(name)
     giveOut(tx, due.missing.slice(0, PER_COMMIT))
@@ -102,7 +111,7 @@ export async function assignVirtualAddresses(state: State): Promise<boolean> {
       if (known !== undefined) tx.putService(node.Node, withVirtualAddresses(tx, known))
     }
   })
-  return true
+  return undefined
 }
 
 /** An instance as the catalog is to have it: the service that is called through it has an address from now on. */
@@ -142,10 +151,10 @@ export function keepVirtualAddresses(
   }
   const look = async () => {
     try {
-      while (!isStopped && (await assignVirtualAddresses(state))) {}
-      const { value, watch } = state.read((tx) => dueIn(tx, state.datacenter))
-      if (isDue(value) || watch.fired) later(SETTLE_MS)
-      else cancel = watch.onFire(() => later(SETTLE_MS))
+      let watch: Watch | undefined
+      while (!isStopped && watch === undefined) watch = await assignDue(state)
+      if (watch?.fired) later(SETTLE_MS)
+      else if (watch) cancel = watch.onFire(() => later(SETTLE_MS))
       if (isStopped) cancel()
     } catch (error) {
       log.warn('virtual addresses could not be given out, trying again', { error: messageOf(error) })
