@@ -14,6 +14,7 @@ import { KnownMembersFile } from './pool/known-members-file.ts'
 import { Pool } from './pool/pool.ts'
 import { gossipTiming } from './pool/timing.ts'
 import { Transport } from './pool/transport.ts'
+import type { Coordinate } from './serf/coordinates.ts'
 import { AUTHORITIES_TAG } from './serf/merge-check.ts'
 import {
   type FromThread,
@@ -28,7 +29,8 @@ import { duplicateDatacenterServers } from './wan/duplicate-datacenter.ts'
 import { GatewayStream } from './wan/gateway-stream.ts'
 import { splitWanName } from './wan/wan-route.ts'
 
-const COUNTS_INTERVAL_MS = 1_000
+/** How often the main thread is told what was counted and where nodes are: each time wakes it up. */
+const FIGURES_INTERVAL_MS = 5_000
 const NAMESAKE_INTERVAL_MS = 10_000
 const DUPLICATE_REPORT_EVERY = 6
 const DEFAULT_PORTS: Readonly<Record<PoolName, number>> = { lan: 8301, wan: 8302 }
@@ -39,6 +41,7 @@ class GossipThread {
   readonly #pools = new Map<PoolName, Pool>()
   readonly #gatewayStreams = new Map<number, GatewayStream>()
   readonly #counts = new Map<string, number>()
+  readonly #coordinates: Readonly<Record<PoolName, Map<string, Coordinate>>> = { lan: new Map(), wan: new Map() }
   /** Keyring files are written one after the other. */
   #saving: Promise<void> = Promise.resolve()
   /** How many checks in a row have found each server of a second datacenter with our name. */
@@ -58,7 +61,7 @@ class GossipThread {
       const lanFacts = await this.#openPool('lan', nodeName, lan)
       const wanFacts = wan && (await this.#openPool('wan', `${nodeName}.${datacenter}`, wan))
       this.#post({ kind: 'ready', lan: lanFacts, wan: wanFacts })
-      systemClock.every(COUNTS_INTERVAL_MS, () => this.#postCounts())
+      systemClock.every(FIGURES_INTERVAL_MS, () => this.#postFigures())
       if (wan) systemClock.every(NAMESAKE_INTERVAL_MS, () => this.#findNamesakes())
     } catch (thrown) {
       await this.#stopPools()
@@ -108,6 +111,7 @@ class GossipThread {
           knownMembers,
           ...(throughGateways ? { carrier: this.#carrier() } : {}),
           post: (message) => this.#post(message),
+          locate: (node, coordinate) => this.#coordinates[name].set(node, coordinate),
           count: (metric, by) => this.#counts.set(metric, (this.#counts.get(metric) ?? 0) + by),
           saveKeyring: (keys) => {
             if (keyringPath === undefined) return
@@ -235,7 +239,12 @@ class GossipThread {
     }
   }
 
-  #postCounts(): void {
+  #postFigures(): void {
+    for (const pool of ['lan', 'wan'] as const) {
+      const coordinates = this.#coordinates[pool]
+      if (coordinates.size > 0) this.#post({ kind: 'coordinates', pool, entries: [...coordinates] })
+      coordinates.clear()
+    }
     if (this.#counts.size === 0) return
     this.#post({ kind: 'counts', entries: [...this.#counts] })
     this.#counts.clear()
@@ -257,7 +266,7 @@ class GossipThread {
 
   async #shutdown(): Promise<void> {
     await this.#stopPools()
-    this.#postCounts()
+    this.#postFigures()
     this.#post({ kind: 'stopped' })
     this.#port.close()
   }

@@ -323,6 +323,20 @@ test('a leave intent about us, while we stay, is answered with a join', () => {
   assert.ok(decode(SerfJoin, joins[0]?.body.subarray(1) ?? Buffer.alloc(0)).LTime > 9)
 })
 
+test('who joins members again compares lists with them, and nobody else hears of it', () => {
+  const core = agent()
+  const join = (now: number) => {
+    const target = { name: '', address: '10.0.0.2', port: 8301 }
+    const asked = core.act(now, () => core.join([target], false, () => {})).find((effect) => effect.kind === 'exchange')
+    assert.ok(asked?.kind === 'exchange')
+    const { message } = pushPull([entry('you', '10.0.0.2', 0)], false)
+    core.step({ kind: 'answered', exchange: asked.exchange, message }, now)
+    return ofType(run(core, now + 900), MESSAGE.user).length
+  }
+  assert.ok(join(0) > 0)
+  assert.equal(join(1_000), 0)
+})
+
 test('user events: each once, none that is 512 Lamport times old, none from before a restart', () => {
   const event = (LTime: number, Name = 'e') =>
     serf(encodeSerf(SERF_MESSAGE.userEvent, SerfUserEvent, { LTime, Name, Payload: Buffer.from('x'), CC: false }))

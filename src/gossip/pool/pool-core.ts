@@ -14,6 +14,7 @@ import { encodeKeyRequest, type KeyOperation, summarizeKeyAnswers } from '../ser
 import type { QueryOutcome } from '../serf/queries.ts'
 import { Serf, type SerfOptions } from '../serf/serf.ts'
 import { encodeTags, MAX_META_BYTES } from '../serf/serf-messages.ts'
+import type { NodeRecord } from '../swim/node-table.ts'
 import { PROBLEM_TEXT, packetProblem } from '../wire/encryption-problem.ts'
 import { openPacket } from '../wire/packet.ts'
 import type { StreamProblem } from '../wire/stream.ts'
@@ -21,8 +22,9 @@ import type { Destination, Effect, Input } from './effects.ts'
 import { clockLine, type KnownMembers, LEAVE_LINE } from './known-members.ts'
 import { CoreRuntime } from './runtime.ts'
 
-/** How often the clocks are noted in the file of known members, and the queues' lengths checked. */
-const CLOCK_RECORD_INTERVAL_MS = 500
+/** How long after a change the clocks are noted in the file of known members, with all changes until then. */
+const CLOCK_RECORD_DELAY_MS = 500
+/** How often the queues' lengths are checked. */
 const QUEUE_CHECK_INTERVAL_MS = 30_000
 const MIN_QUEUE_DEPTH = 4096
 
@@ -37,6 +39,9 @@ export class PoolCore {
   readonly #options: PoolCoreOptions
   readonly #leaveWaiters: (() => void)[] = []
   readonly #recorded = { clock: 0, 'event-clock': 0, 'query-clock': 0 }
+  #hasJoined = false
+  #clockSum = 0
+  #recordsSoon = false
 
   /** @throws HanseError GOSSIP_TAGS_TOO_LONG */
   constructor(options: PoolCoreOptions, dependencies: { random: Random; nowMs: number; restored?: KnownMembers }) {
@@ -63,7 +68,6 @@ export class PoolCore {
     const every = (ms: number, task: () => void) => this.#runtime.repeat(() => ms, task)
     every(timing.reapIntervalMs, () => this.#serf.members.reap())
     every(timing.reconnectIntervalMs, () => this.#reconnect())
-    every(CLOCK_RECORD_INTERVAL_MS, () => this.#recordClocks())
     every(QUEUE_CHECK_INTERVAL_MS, () => this.#pruneQueues())
   }
 
@@ -83,6 +87,7 @@ export class PoolCore {
     this.#runtime.deadlines.runDue(nowMs)
     request(this)
     this.#runtime.deadlines.runDue(nowMs)
+    this.#recordClocksSoon()
     const effects = this.#runtime.drain()
     const changes = this.#serf.members.drainChanges()
     return changes ? [{ kind: 'members', ...changes }, ...effects] : effects
@@ -146,7 +151,10 @@ export class PoolCore {
 
   // Requests.
 
-  /** Push/pulls with each address in turn. */
+  /**
+   * Push/pulls with each address in turn, and tells all that we are here. Who joins members again later only compares what both
+   * know, of which nobody has to hear.
+   */
   join(targets: readonly Destination[], ignoreOld: boolean, done: (result: JoinResult) => void): void {
     if (this.#serf.state !== 'alive') {
       done({ joined: 0, errors: ['this node has left the pool'] })
@@ -154,20 +162,33 @@ export class PoolCore {
     }
     const errors: string[] = []
     let joined = 0
+    let isNews = !this.#hasJoined
     const next = (index: number) => {
       const target = targets[index]
       if (!target) {
-        if (joined > 0) this.#serf.members.broadcastJoin()
+        if (joined > 0 && isNews) {
+          this.#hasJoined = true
+          this.#serf.members.broadcastJoin()
+        }
         done({ joined, errors })
         return
       }
+      const wasMember = this.#isMember(target)
       this.#serf.swim.pushPull.exchange(target, { join: true, ignoreOldEvents: ignoreOld }, (error) => {
-        if (error === undefined) joined++
-        else errors.push(`Failed to join ${formatHostPort(target.address, target.port)}: ${error}`)
+        if (error === undefined) {
+          joined++
+          isNews ||= !wasMember
+        } else errors.push(`Failed to join ${formatHostPort(target.address, target.port)}: ${error}`)
         next(index + 1)
       })
     }
     next(0)
+  }
+
+  #isMember({ name, address, port }: Destination): boolean {
+    const isIt = (node: NodeRecord) =>
+      name === '' ? node.address === address && node.port === port : node.name === name
+    return this.#serf.swim.context.nodes.all().some((node) => node.state === 'alive' && isIt(node))
   }
 
   leave(done: () => void): void {
@@ -292,7 +313,19 @@ export class PoolCore {
     })
   }
 
+  #recordClocksSoon(): void {
+    const { clock, eventClock, queryClock } = this.#serf.context
+    // No clock goes back, so the sum says whether one has moved.
+    const sum = clock.time + eventClock.time + queryClock.time
+    if (sum === this.#clockSum) return
+    this.#clockSum = sum
+    if (this.#recordsSoon) return
+    this.#recordsSoon = true
+    this.#runtime.after(CLOCK_RECORD_DELAY_MS, () => this.#recordClocks())
+  }
+
   #recordClocks(): void {
+    this.#recordsSoon = false
     const { clock, eventClock, queryClock } = this.#serf.context
     const times = { clock: clock.time - 1, 'event-clock': eventClock.time - 1, 'query-clock': queryClock.time - 1 }
     for (const kind of ['clock', 'event-clock', 'query-clock'] as const) {

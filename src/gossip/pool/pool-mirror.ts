@@ -74,7 +74,8 @@ export class PoolMirror implements GossipPool {
   }
 
   updateCoordinates(entries: readonly (readonly [string, Coordinate])[]): void {
-    for (const [name, coordinate] of entries) this.#coordinates.set(name, coordinate)
+    // They come later than members go.
+    for (const [name, coordinate] of entries) if (this.#members.has(name)) this.#coordinates.set(name, coordinate)
   }
 
   emit(event: CoreEvent): void {

@@ -16,6 +16,7 @@ import {
   type Timer,
 } from '#base'
 import type { JoinResult, PoolName } from '../api.ts'
+import type { Coordinate } from '../serf/coordinates.ts'
 import type { FromThread, PoolReply, PoolRequest } from '../thread-messages.ts'
 import { wanRoute } from '../wan/wan-route.ts'
 import type { PacketLayers } from '../wire/packet.ts'
@@ -48,6 +49,8 @@ export interface PoolDependencies {
     dial(node: string, datacenter: string): Duplex
   }
   post(message: FromThread): void
+  /** Comes with every answered probe, for the member and for this node. */
+  locate(node: string, coordinate: Coordinate): void
   count(metric: string, by: number): void
   saveKeyring(keysBase64: readonly string[]): void
 }
@@ -114,7 +117,7 @@ export class Pool {
   }
 
   #carryOut(effect: Effect): void {
-    const { post, count, knownMembers, saveKeyring } = this.#dependencies
+    const { post, locate, count, knownMembers, saveKeyring } = this.#dependencies
     switch (effect.kind) {
       case 'send':
         this.#send(effect.to, effect.bytes)
@@ -128,7 +131,7 @@ export class Pool {
         post({ ...effect, pool: this.name })
         return
       case 'coordinate':
-        post({ kind: 'coordinates', pool: this.name, entries: [[effect.node, effect.coordinate]] })
+        locate(effect.node, effect.coordinate)
         return
       case 'event':
         post({ kind: 'event', pool: this.name, event: effect.event })

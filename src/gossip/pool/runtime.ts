@@ -1,8 +1,7 @@
 /**
  * What one step of a pool's core has at hand: the time it was given, chance, deadlines, and the outbox for its effects.
  */
-import type { LogFields, LogLevel, Random } from '#base'
-import { type Deadline, Deadlines } from './deadlines.ts'
+import { type Deadline, Deadlines, type LogFields, type LogLevel, type Random } from '#base'
 import type { Effect } from './effects.ts'
 
 export class CoreRuntime {

@@ -9,7 +9,7 @@ import type { Member, MemberEventType, MemberStatus } from '../api.ts'
 import type { NodeRecord } from '../swim/node-table.ts'
 import { frameUserMessage } from '../swim/packet-sender.ts'
 import type { SerfContext } from './serf-context.ts'
-import { decodeTags, encodeSerf, SERF_MESSAGE, SerfJoin, SerfLeave, type SerfMemberRecord } from './serf-messages.ts'
+import { encodeSerf, SERF_MESSAGE, SerfJoin, SerfLeave, type SerfMemberRecord, tagsOf } from './serf-messages.ts'
 
 const STATUSES: readonly MemberStatus[] = ['none', 'alive', 'leaving', 'left', 'failed']
 
@@ -39,6 +39,8 @@ const RECONNECT_TIMEOUT_TAG = 'rc_tm'
 export class MemberTable {
   readonly #context: SerfContext
   readonly #members = new Map<string, SerfMember>()
+  /** Those that have left or failed: few, while what is done regularly for them must not look at all members. */
+  readonly #gone = new Set<SerfMember>()
   /** Node ID in lower case → the member that showed it last. */
   readonly #byId = new Map<string, string>()
   readonly #intents = new Map<string, BufferedIntent>()
@@ -78,8 +80,14 @@ export class MemberTable {
     return count
   }
 
-  names(status: MemberStatus): string[] {
-    return [...this.#members.values()].filter((member) => member.status === status).map((member) => member.name)
+  names(status: 'left' | 'failed'): string[] {
+    return [...this.#gone].filter((member) => member.status === status).map((member) => member.name)
+  }
+
+  #setStatus(member: SerfMember, status: MemberStatus): void {
+    member.status = status
+    if (status === 'left' || status === 'failed') this.#gone.add(member)
+    else this.#gone.delete(member)
   }
 
   statusLTimes(): Record<string, number> {
@@ -105,7 +113,7 @@ export class MemberTable {
   nodeJoined(node: NodeRecord): void {
     const known = this.#members.get(node.name)
     const member = known ?? this.#newMember(node)
-    member.status = 'alive'
+    this.#setStatus(member, 'alive')
     member.goneMs = 0
     if (!known) this.#applyBuffered(member)
     this.#copy(member, node)
@@ -124,7 +132,7 @@ export class MemberTable {
     const intent = this.#intents.get(member.name)
     if (!intent) return
     member.statusLTime = intent.ltime
-    if (intent.kind === 'leave') member.status = 'leaving'
+    if (intent.kind === 'leave') this.#setStatus(member, 'leaving')
   }
 
   #copy(member: SerfMember, node: NodeRecord): void {
@@ -132,7 +140,7 @@ export class MemberTable {
     member.port = node.port
     member.versions = node.versions
     this.#forgetId(member)
-    member.tags = decodeTags(node.meta)
+    member.tags = tagsOf(node.meta)
     const id = member.tags['id']?.toLowerCase()
     if (id !== undefined && id !== '') this.#byId.set(id, member.name)
   }
@@ -147,7 +155,7 @@ export class MemberTable {
     if (!member) return
     const onPurpose = member.status === 'leaving' || node.state === 'left'
     if (member.status !== 'leaving' && member.status !== 'alive') return
-    member.status = onPurpose ? 'left' : 'failed'
+    this.#setStatus(member, onPurpose ? 'left' : 'failed')
     member.goneMs = this.#context.runtime.nowMs
     this.#context.runtime.count(onPurpose ? 'consul.serf.member.left' : 'consul.serf.member.failed')
     this.#context.runtime.log('info', onPurpose ? 'EventMemberLeave' : 'EventMemberFailed', { member: node.name })
@@ -177,10 +185,10 @@ export class MemberTable {
     member.statusLTime = message.LTime
     const wasAlive = member.status === 'alive'
     if (wasAlive) {
-      member.status = 'leaving'
+      this.#setStatus(member, 'leaving')
       this.#changed.add(member.name)
     } else if (member.status === 'failed') {
-      member.status = 'left'
+      this.#setStatus(member, 'left')
       runtime.log('info', 'EventMemberLeave (forced)', { member: member.name })
       this.#announce('member-leave', member)
     }
@@ -207,7 +215,7 @@ export class MemberTable {
     if (message.LTime <= member.statusLTime) return false
     member.statusLTime = message.LTime
     if (member.status === 'leaving') {
-      member.status = 'alive'
+      this.#setStatus(member, 'alive')
       this.#changed.add(member.name)
     }
     return true
@@ -246,8 +254,8 @@ export class MemberTable {
   /** Removes members that are gone for longer than they may, and intents that nobody claimed. */
   reap(): void {
     const { runtime, timing, name } = this.#context
-    for (const member of this.#members.values()) {
-      if (member.name === name || (member.status !== 'failed' && member.status !== 'left')) continue
+    for (const member of this.#gone) {
+      if (member.name === name) continue
       const patienceMs = member.status === 'failed' ? timing.reconnectTimeoutMs : timing.tombstoneTimeoutMs
       const own = parseDuration(member.tags[RECONNECT_TIMEOUT_TAG] ?? '')
       if (runtime.nowMs - member.goneMs > (own === undefined ? patienceMs : own / 1e6)) this.#erase(member)
@@ -259,6 +267,7 @@ export class MemberTable {
 
   #erase(member: SerfMember): void {
     this.#members.delete(member.name)
+    this.#gone.delete(member)
     this.#forgetId(member)
     this.#context.runtime.log('info', 'EventMemberReap', { member: member.name })
     this.#announce('member-reap', member)

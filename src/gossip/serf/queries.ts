@@ -6,10 +6,9 @@
  *
  * Source: docs/protocol/gossip.md §10, §11.
  */
-import { bytesToIp, ipToBytes } from '#base'
+import { bytesToIp, type Deadline, ipToBytes } from '#base'
 import type { QueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
-import type { Deadline } from '../pool/deadlines.ts'
 import type { Destination } from '../pool/effects.ts'
 import { MESSAGE } from '../swim/messages.ts'
 import type { SerfContext } from './serf-context.ts'

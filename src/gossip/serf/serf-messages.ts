@@ -22,6 +22,7 @@ import {
   struct,
   uint,
 } from '#codec'
+import { keptBytes } from '../swim/kept-bytes.ts'
 import { port } from '../swim/messages.ts'
 import type { Coordinate } from './coordinates.ts'
 
@@ -142,6 +143,18 @@ export function decodeTags(meta: Buffer): Readonly<Record<string, string>> {
   } catch {
     return {}
   }
+}
+
+const tagsByMeta = new WeakMap<Buffer, Readonly<Record<string, string>>>()
+
+/** Reads a node's tags, which are the same object for the same meta: nodes repeat theirs in every message about them. */
+export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
+  const known = tagsByMeta.get(meta)
+  if (known) return known
+  const kept = keptBytes(meta)
+  const tags = tagsByMeta.get(kept) ?? decodeTags(kept)
+  tagsByMeta.set(kept, tags)
+  return tags
 }
 
 /** The inner message of a relay begins where its header ends. */

@@ -26,7 +26,6 @@ import { Queries } from './queries.ts'
 import type { SerfContext, SerfState } from './serf-context.ts'
 import {
   decodeAckPayload,
-  decodeTags,
   encodeAckPayload,
   encodeSerf,
   SERF_MESSAGE,
@@ -37,6 +36,7 @@ import {
   SerfQuery,
   SerfQueryResponse,
   SerfUserEvent,
+  tagsOf,
 } from './serf-messages.ts'
 import { UserEvents } from './user-events.ts'
 
@@ -164,8 +164,8 @@ export class Serf implements SwimDelegate {
    * 30 s. A node that goes on claiming our name is a stranger in spite of its ID: its data directory is a copy.
    */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean {
-    const id = decodeTags(existing.meta)['id']
-    if (id === undefined || id === '' || decodeTags(claim.meta)['id'] !== id) return false
+    const id = tagsOf(existing.meta)['id']
+    if (id === undefined || id === '' || tagsOf(claim.meta)['id'] !== id) return false
     if (claim.name !== this.context.name || claim.incarnation < existing.incarnation) return true
     return !this.mismatches.claimOnOurName()
   }
@@ -298,5 +298,5 @@ export class Serf implements SwimDelegate {
 }
 
 function checkedNode(name: string, address: string, port: number, meta: Buffer): CheckedNode {
-  return { name, address: formatHostPort(address, port), tags: decodeTags(meta) }
+  return { name, address: formatHostPort(address, port), tags: tagsOf(meta) }
 }

@@ -1,8 +1,9 @@
 /**
  * Broadcasts that wait to be piggybacked on packets, each sent a limited number of times.
  *
- * Picking order: fewest transmits first; among those the largest message that still fits; then the newest. The queue is
- * an array kept in exactly that order, so that picking is one pass.
+ * Picking order: fewest transmits first; among those the largest message that still fits; then the newest. Whoever joins a
+ * large pool has thousands of broadcasts waiting, so there is a list for each number of transmits, with the next one at its
+ * end: what a packet takes does not depend on how many wait.
  *
  * Source: SWIM (Das et al., 2002) §4.1; docs/protocol/gossip.md §9.
  */
@@ -23,17 +24,13 @@ interface Queued extends Broadcast {
 /** Most broadcasts a queue holds whatever else is asked; the most transmitted ones go first. */
 export const MAX_QUEUED_BROADCASTS = 16_384
 
-function before(a: Queued, b: Queued): number {
-  if (a.transmits !== b.transmits) return a.transmits - b.transmits
-  if (a.message.length !== b.message.length) return b.message.length - a.message.length
-  return b.id - a.id
-}
-
 export class BroadcastQueue {
-  readonly #items: Queued[] = []
+  /** By the number of transmits; each sorted by length, then by age, the newest last. */
+  readonly #lists: Queued[][] = []
   readonly #named = new Map<string, Queued>()
   readonly #onAdded: () => void
   #nextId = 0
+  #length = 0
 
   /** @param onAdded - called for each message that now waits to be sent */
   constructor(onAdded: () => void = () => {}) {
@@ -41,7 +38,7 @@ export class BroadcastQueue {
   }
 
   get length(): number {
-    return this.#items.length
+    return this.#length
   }
 
   add(broadcast: Broadcast): void {
@@ -66,17 +63,19 @@ export class BroadcastQueue {
     transmitLimit: number,
     maxMessages = Number.POSITIVE_INFINITY,
   ): Buffer[] {
+    if (this.#length === 0) return []
     const picked: Queued[] = []
     let freeBytes = budgetBytes
-    for (const item of this.#items) {
-      if (freeBytes <= overheadBytes || picked.length >= maxMessages) break
-      const cost = item.message.length + overheadBytes
-      if (cost > freeBytes) continue
-      freeBytes -= cost
-      picked.push(item)
+    for (const list of this.#lists) {
+      while (freeBytes > overheadBytes && picked.length < maxMessages) {
+        const item = list[endOf(list, freeBytes - overheadBytes) - 1]
+        if (!item) break
+        freeBytes -= item.message.length + overheadBytes
+        picked.push(item)
+        this.#remove(item)
+      }
     }
     for (const item of picked) {
-      this.#remove(item)
       if (item.transmits + 1 >= transmitLimit) item.onDone?.()
       else this.#insert({ ...item, transmits: item.transmits + 1 })
     }
@@ -85,10 +84,9 @@ export class BroadcastQueue {
 
   /** Drops all but `keep`, beginning with those that were sent most. */
   prune(keep: number): void {
-    while (this.#items.length > keep) {
-      const last = this.#items[this.#items.length - 1]
-      if (!last) return
-      this.#drop(last)
+    for (let transmits = this.#lists.length - 1; this.#length > keep && transmits >= 0; transmits--) {
+      const list = this.#lists[transmits]!
+      for (const item of list.slice(0, this.#length - keep)) this.#drop(item)
     }
   }
 
@@ -98,25 +96,33 @@ export class BroadcastQueue {
   }
 
   #insert(item: Queued): void {
-    this.#items.splice(this.#indexFor(item), 0, item)
+    while (this.#lists.length <= item.transmits) this.#lists.push([])
+    const list = this.#lists[item.transmits]!
+    list.splice(endOf(list, item.message.length, item.id), 0, item)
+    this.#length++
     if (item.name !== undefined) this.#named.set(item.name, item)
   }
 
   #remove(item: Queued): void {
-    const index = this.#indexFor(item)
-    if (this.#items[index]?.id === item.id) this.#items.splice(index, 1)
-    if (item.name !== undefined && this.#named.get(item.name)?.id === item.id) this.#named.delete(item.name)
-  }
-
-  /** Where `item` stands or belongs. */
-  #indexFor(item: Queued): number {
-    let low = 0
-    let high = this.#items.length
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if (before(this.#items[middle]!, item) < 0) low = middle + 1
-      else high = middle
+    const list = this.#lists[item.transmits]!
+    const index = endOf(list, item.message.length, item.id) - 1
+    if (list[index] === item) {
+      list.splice(index, 1)
+      this.#length--
     }
-    return low
+    if (item.name !== undefined && this.#named.get(item.name) === item) this.#named.delete(item.name)
   }
+}
+
+/** Where the messages of a list end that have at most this length, and with exactly this length at most this ID. */
+function endOf(list: readonly Queued[], bytes: number, id = Number.POSITIVE_INFINITY): number {
+  let low = 0
+  let high = list.length
+  while (low < high) {
+    const middle = (low + high) >> 1
+    const { message, id: other } = list[middle]!
+    if (message.length < bytes || (message.length === bytes && other <= id)) low = middle + 1
+    else high = middle
+  }
+  return low
 }

@@ -7,6 +7,7 @@
  * Source: SWIM (Das et al., 2002) §4.2; docs/protocol/gossip.md §8.
  */
 import { bytesToIp, ipToBytes } from '#base'
+import { keptBytes } from './kept-bytes.ts'
 import {
   Alive,
   Dead,
@@ -43,50 +44,55 @@ export class Membership {
     const { name, address, port } = this.#context
     this.#incarnation++
     const claim = { name, address, port, meta, versions: OUR_VERSIONS, incarnation: this.#incarnation }
-    this.#alive(claim, true)
+    const me = this.#alive(claim, true)
+    if (me) this.#broadcastAlive(me)
   }
 
-  alive(message: Alive): void {
+  /** @param isNews - whether others may not know it yet */
+  alive(message: Alive, isNews = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
     if (address === undefined) return
     const claim: NodeClaim = {
       name: message.Node,
       address,
       port: message.Port,
-      meta: Buffer.from(message.Meta ?? EMPTY),
-      versions: Buffer.from(message.Vsn ?? EMPTY),
+      meta: message.Meta ?? EMPTY,
+      versions: message.Vsn ?? EMPTY,
       incarnation: message.Incarnation,
     }
-    this.#alive(claim, false)
+    const node = this.#alive(claim, false)
+    if (node && isNews) this.#broadcastAlive(node)
   }
 
-  #alive(claim: NodeClaim, ours: boolean): void {
+  /** @returns the node, where the claim was believed */
+  #alive(claim: NodeClaim, ours: boolean): NodeRecord | undefined {
     const { name, runtime, delegate } = this.#context
     const aboutUs = claim.name === name
-    if (this.leaving && aboutUs) return
-    if (!validVersions(claim.versions)) return
+    if (this.leaving && aboutUs) return undefined
+    if (!validVersions(claim.versions)) return undefined
     const known = this.#context.nodes.get(claim.name)
     // What was accepted once needs no second look: most alive messages repeat what is known.
-    const news = known?.address !== claim.address || !known.meta.equals(claim.meta)
-    if (!ours && news && delegate.refuseAlive(claim) !== undefined) return
+    const isOther = known?.address !== claim.address || !known.meta.equals(claim.meta)
+    if (!ours && isOther && delegate.refuseAlive(claim) !== undefined) return undefined
     const node = known ?? this.#addUnknown(claim)
-    if (!node) return
+    if (!node) return undefined
     const moved = node.address !== claim.address || node.port !== claim.port
     const free = moved && this.#mayMove(node)
     if (moved && !free && !delegate.sameNode(node, claim)) {
       runtime.log('debug', 'conflicting address for node', { node: node.name, address: claim.address })
       delegate.conflict(node, claim)
-      return
+      return undefined
     }
-    if (!aboutUs && !free && claim.incarnation <= node.incarnation) return
-    if (aboutUs && claim.incarnation < node.incarnation) return
+    if (!aboutUs && !free && claim.incarnation <= node.incarnation) return undefined
+    if (aboutUs && claim.incarnation < node.incarnation) return undefined
     this.#clearSuspicion(node)
     if (aboutUs && !ours) {
       const same = !moved && claim.meta.equals(node.meta) && claim.versions.equals(node.versions)
       if (claim.incarnation !== node.incarnation || !same) this.#refute(node, claim.incarnation)
-      return
+      return undefined
     }
     this.#becomeAlive(node, claim)
+    return node
   }
 
   #becomeAlive(node: NodeRecord, claim: NodeClaim): void {
@@ -96,10 +102,9 @@ export class Membership {
     const changed = moved || !node.meta.equals(claim.meta)
     node.address = claim.address
     node.port = claim.port
-    node.meta = claim.meta
-    node.versions = claim.versions
+    node.meta = keptBytes(claim.meta)
+    node.versions = keptBytes(claim.versions)
     node.incarnation = claim.incarnation
-    this.#broadcastAlive(node)
     this.#setState(node, 'alive')
     if (wasGone) delegate.joined(node)
     else if (changed) delegate.updated(node)
@@ -187,12 +192,16 @@ export class Membership {
     delegate.gone(node)
   }
 
-  /** Entries of a push/pull. A dead one is only suspected: its death may be old news. */
-  mergeStates(entries: readonly PushNodeState[]): void {
+  /**
+   * Entries of a push/pull. A dead one is only suspected: its death may be old news.
+   *
+   * @param areNews - whether others may not know these nodes yet
+   */
+  mergeStates(entries: readonly PushNodeState[], areNews: boolean): void {
     for (const entry of entries) {
       const { Name: Node, Incarnation } = entry
       const state = NODE_STATES[entry.State]
-      if (state === 'alive') this.alive({ ...entry, Node })
+      if (state === 'alive') this.alive({ ...entry, Node }, areNews)
       else if (state === 'left') this.dead({ Incarnation, Node, From: Node })
       else if (state !== undefined) this.suspect({ Incarnation, Node, From: this.#context.name })
     }

@@ -1,8 +1,7 @@
 /**
  * The nodes that SWIM knows, in the shuffled order in which they are probed, and random picks among them.
  */
-import { type Random, shuffled } from '#base'
-import type { Deadline } from '../pool/deadlines.ts'
+import { type Deadline, type Random, shuffled } from '#base'
 import type { NodeState } from './messages.ts'
 import type { Suspicion } from './suspicion.ts'
 

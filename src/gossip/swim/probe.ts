@@ -5,8 +5,7 @@
  *
  * Source: SWIM (Das et al., 2002) §3.1; Lifeguard, LHA-Probe (arXiv:1707.00788); docs/protocol/gossip.md §8.
  */
-import { bytesToIp, ipToBytes } from '#base'
-import type { Deadline } from '../pool/deadlines.ts'
+import { bytesToIp, type Deadline, ipToBytes } from '#base'
 import type { Destination } from '../pool/effects.ts'
 import type { Exchanges } from '../pool/exchanges.ts'
 import { makeCompound } from '../wire/packet.ts'
@@ -40,6 +39,8 @@ interface Probe {
   nacks: number
   streamAnswered: boolean
   over: boolean
+  /** What is done if no answer comes. */
+  deadlines: readonly Deadline[]
 }
 
 export class Prober {
@@ -93,6 +94,7 @@ export class Prober {
       nacks: 0,
       streamAnswered: false,
       over: false,
+      deadlines: [],
     }
     this.#probing = true
     this.#await(probe.seqNo, intervalMs, {
@@ -102,8 +104,10 @@ export class Prober {
       },
     })
     this.#sendPing(probe)
-    runtime.after(timing.probeTimeoutMs, () => this.#askOthers(probe))
-    runtime.deadlines.schedule(probe.endMs, () => this.#end(probe))
+    probe.deadlines = [
+      runtime.after(timing.probeTimeoutMs, () => this.#askOthers(probe)),
+      runtime.deadlines.schedule(probe.endMs, () => this.#end(probe)),
+    ]
   }
 
   #sendPing({ node, seqNo }: Probe): void {
@@ -180,6 +184,7 @@ export class Prober {
   #finish(probe: Probe): void {
     probe.over = true
     this.#probing = false
+    for (const deadline of probe.deadlines) deadline.cancel()
     this.#waiting.get(probe.seqNo)?.expiry.cancel()
     this.#waiting.delete(probe.seqNo)
   }

@@ -11,6 +11,9 @@ import type { Membership } from './membership.ts'
 import { AckResp, encodeMessage, MESSAGE, type PushNodeState, VERSION_BYTES } from './messages.ts'
 import type { SwimContext } from './swim-context.ts'
 
+/** The largest pool whose members a newcomer repeats to each other. */
+const MAX_REPEATED_NODES = 128
+
 /** Whether a push/pull is a join, for which both sides check who may be in the pool. */
 export interface ExchangeOptions {
   readonly join: boolean
@@ -51,7 +54,7 @@ export class PushPuller {
     const { timing } = this.#context
     const { join, ignoreOldEvents = false } = options
     this.#exchanges.open(to, this.#ourState(join, 'initiator'), timing.tcpTimeoutMs, ({ message, error }) => {
-      if (message?.kind === 'pushPull') done(this.#merge(message.state, ignoreOldEvents))
+      if (message?.kind === 'pushPull') done(this.#merge(message.state, { asked: true, ignoreOldEvents }))
       else if (message?.kind === 'err') done(message.error)
       else done(error ?? 'unexpected answer')
     })
@@ -64,7 +67,7 @@ export class PushPuller {
     switch (message.kind) {
       case 'pushPull': {
         reply(this.#ourState(message.state.join, 'responder'))
-        const refused = this.#merge(message.state, false)
+        const refused = this.#merge(message.state, { asked: false, ignoreOldEvents: false })
         if (refused !== undefined) runtime.log('debug', 'refused a push/pull', { from, reason: refused })
         return
       }
@@ -100,13 +103,19 @@ export class PushPuller {
     return sealStream(state, layers, runtime.random, side)
   }
 
-  /** @returns why nothing was merged */
-  #merge(state: PushPull, ignoreOldEvents: boolean): string | undefined {
-    const { delegate } = this.#context
+  /**
+   * @param options - `asked`: it is the answer to a push/pull of ours
+   * @returns why nothing was merged
+   */
+  #merge(state: PushPull, options: { asked: boolean; ignoreOldEvents: boolean }): string | undefined {
+    const { delegate, nodes } = this.#context
     const refused = this.#versionConflict(state.nodes) ?? (state.join ? delegate.refuseMerge(state.nodes) : undefined)
     if (refused !== undefined) return refused
-    this.#membership.mergeStates(state.nodes)
-    if (state.userState.length > 0) delegate.mergeState(state.userState, ignoreOldEvents)
+    // Whoever joins a large pool alone would repeat its members for minutes, to those who know them. In a small one that makes up
+    // for gossip that was lost while all were starting.
+    const areNews = !options.asked || nodes.size > 1 || state.nodes.length <= MAX_REPEATED_NODES
+    this.#membership.mergeStates(state.nodes, areNews)
+    if (state.userState.length > 0) delegate.mergeState(state.userState, options.ignoreOldEvents)
     return undefined
   }
 
@@ -116,23 +125,26 @@ export class PushPuller {
    * @returns why they do not
    */
   #versionConflict(remote: readonly PushNodeState[]): string | undefined {
-    const local = this.#membership.states()
+    const all = [
+      ...this.#context.nodes.all().map(({ name, state, versions }) => ({ name, isAlive: state === 'alive', versions })),
+      ...remote.map(({ Name, State, Vsn }) => ({ name: Name, isAlive: State === 0, versions: Vsn })),
+    ]
     const limits = { protocolMin: 0, protocolMax: 255, delegateMin: 0, delegateMax: 255 }
-    for (const { State, Vsn } of [...local, ...remote]) {
-      if (State !== 0 || !Vsn || Vsn.length < VERSION_BYTES) continue
-      limits.protocolMin = Math.max(limits.protocolMin, Vsn[0]!)
-      limits.protocolMax = Math.min(limits.protocolMax, Vsn[1]!)
-      limits.delegateMin = Math.max(limits.delegateMin, Vsn[3]!)
-      limits.delegateMax = Math.min(limits.delegateMax, Vsn[4]!)
+    for (const { isAlive, versions } of all) {
+      if (!isAlive || !versions || versions.length < VERSION_BYTES) continue
+      limits.protocolMin = Math.max(limits.protocolMin, versions[0]!)
+      limits.protocolMax = Math.min(limits.protocolMax, versions[1]!)
+      limits.delegateMin = Math.max(limits.delegateMin, versions[3]!)
+      limits.delegateMax = Math.min(limits.delegateMax, versions[4]!)
     }
-    for (const { Name, Vsn } of [...local, ...remote]) {
-      const protocol = Vsn?.[2] ?? 0
-      const delegate = Vsn?.[5] ?? 0
+    for (const { name, versions } of all) {
+      const protocol = versions?.[2] ?? 0
+      const delegate = versions?.[5] ?? 0
       if (protocol < limits.protocolMin || protocol > limits.protocolMax) {
-        return `Node '${Name}' protocol version (${protocol}) is incompatible: [${limits.protocolMin}, ${limits.protocolMax}]`
+        return `Node '${name}' protocol version (${protocol}) is incompatible: [${limits.protocolMin}, ${limits.protocolMax}]`
       }
       if (delegate < limits.delegateMin || delegate > limits.delegateMax) {
-        return `Node '${Name}' delegate protocol version (${delegate}) is incompatible: [${limits.delegateMin}, ${limits.delegateMax}]`
+        return `Node '${name}' delegate protocol version (${delegate}) is incompatible: [${limits.delegateMin}, ${limits.delegateMax}]`
       }
     }
     return undefined

@@ -86,8 +86,8 @@ export class Swim {
       if (node.name === name || node.state === 'left') return false
       return node.state !== 'dead' || node.stateChangedMs > freshMs
     })
-    // A node that is alone stops: whoever joins causes a new broadcast.
-    const isMore = targets.length > 0 && targets.every((node) => this.sender.gossipTo(node))
+    // A node that is alone stops: whoever joins causes a new broadcast. Where there are few others, chance may have picked none.
+    const isMore = targets.length > 0 ? targets.every((node) => this.sender.gossipTo(node)) : nodes.liveCount() > 1
     if (isMore) this.#gossipAfter(timing.gossipIntervalMs)
   }
 

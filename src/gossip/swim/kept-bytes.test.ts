@@ -1,0 +1,16 @@
+/**
+ * What stays in memory for each member.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { keptBytes } from './kept-bytes.ts'
+
+test('kept bytes hold no more memory than they need, and equal ones are kept once', () => {
+  const packet = Buffer.from('a packet with tags in it')
+  const kept = keptBytes(packet.subarray(14, 18))
+  assert.equal(kept.toString(), 'tags')
+  assert.equal(kept.buffer.byteLength, 4)
+  packet.fill(0)
+  assert.equal(keptBytes(Buffer.from('tags')), kept)
+  assert.equal(kept.toString(), 'tags')
+})
