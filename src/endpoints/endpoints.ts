@@ -8,7 +8,7 @@
  * Source: docs/protocol/rpc.md §6 to §9.
  */
 import { messageOf } from '#base'
-import { decode, encode, type Kind, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
+import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
 import { UnknownMethodError } from '#net'
 import { stateError } from '#state'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
@@ -33,6 +33,7 @@ import type {
 } from './operation.ts'
 import { timed } from './operation-times.ts'
 import { allOperations } from './operations.ts'
+import { PrimaryWord } from './primary-word.ts'
 import { askerOf } from './question-key.ts'
 import { ReadAnswers, rightsFor } from './read-answers.ts'
 import { ALL_RIGHTS, type Facts, type Rights } from './rights.ts'
@@ -51,12 +52,14 @@ export class Endpoints {
   readonly #options: EndpointsOptions
   readonly acl: AclPort
   readonly snapshots: Snapshots
+  readonly #word: PrimaryWord
   readonly #tokens: TokenResolver
   readonly #forwarder: Forwarder
   readonly #facts: Facts
   readonly #site: Site
   readonly #reads: ReadAnswers
-  readonly #readContext: ReadContext
+  /** What all calls may use. */
+  readonly #shared: Omit<CallContext, 'state' | 'rights' | 'rightsNow' | 'remoteAddress' | 'signal' | 'ask'>
   /** What can be called by its name, and the services (the part before the dot) that these belong to. */
   readonly #operations: ReadonlyMap<string, AnyOperation>
   readonly #services: ReadonlySet<string>
@@ -71,10 +74,15 @@ export class Endpoints {
     this.#site = { datacenter: this.datacenter, primaryDatacenter: this.primaryDatacenter, facts: this.#facts }
     const waits = options.waits ?? DEFAULT_WAITS
     this.#forwarder = new Forwarder(options.router, waits, options.metrics)
+    this.#word = new PrimaryWord({
+      ...options,
+      askRoots: () => this.#forwarder.askRoots(options.primaryDatacenter),
+    })
     this.#tokens = new TokenResolver({
       ...options,
       acl: this.acl,
       askPrimary: (secret, wasGood) => this.#forwarder.askAboutToken(secret, options.primaryDatacenter, wasGood),
+      word: this.#word,
       primaryAnswers: () => this.#forwarder.answers(options.primaryDatacenter),
     })
     this.snapshots = new Snapshots({
@@ -87,20 +95,24 @@ export class Endpoints {
     const served = [...allOperations, ...(options.operations ?? [])]
     this.#operations = new Map(served.map((each) => [each.name, each]))
     this.#services = new Set(served.map(({ name }) => serviceOf(name)))
-    const { datacenter, primaryDatacenter, state, clock } = options
-    this.#readContext = {
+    const { datacenter, primaryDatacenter, state, router, ports, clock, random, log } = options
+    const context: ReadContext = {
       datacenter,
       primaryDatacenter,
       allowsWithoutIntention: allowsWithoutIntention(this.acl),
       wallMs: () => clock.wallMs(),
       distancesFrom: (source) => distancesFrom(state, datacenter, source),
     }
+    const { acl, maxValueBytes } = this
+    const minSessionTtlMs = options.minSessionTtlMs ?? DEFAULT_MIN_TTL_MS
+    const rightsOf = (token: string) => this.rightsOf(token)
+    this.#shared = { ...context, router, ports, clock, random, log, minSessionTtlMs, maxValueBytes, acl, rightsOf }
     this.#reads = new ReadAnswers({
       ...options,
       waits,
       tokens: this.#tokens,
       facts: this.#facts,
-      context: this.#readContext,
+      context,
     })
   }
 
@@ -219,14 +231,24 @@ export class Endpoints {
     options: CallOptions,
   ): Promise<R> {
     const target = elsewhere(operation, args, this.#site)
-    if (target !== undefined) return this.#replyFrom(operation, args, target, options)
+    if (target !== undefined) {
+      const bytes = await this.#forwardRead(operation, args, target, options)
+      return decode(operation.reply, bytes, undefined, options.onUnreadable)
+    }
     return stamped((await this.#reads.answer(operation, args, options)).reply, this.contact())
   }
 
   async #callOther<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
     const target = elsewhere(operation, args, this.#site)
-    if (target !== undefined) return this.#replyFrom(operation, args, target, options)
-    const askLeader = leaderCall(operation, this.#options.ports.servers, options.signal)
+    if (target !== undefined) {
+      return decode(
+        operation.reply,
+        await this.#forward(operation, args, target, options),
+        undefined,
+        options.onUnreadable,
+      )
+    }
+    const askLeader = leaderCall(operation, this.#options.ports.servers, options)
     if (askLeader) return decode(operation.reply, await askLeader(encode(operation.args, args)))
     return this.#run(operation, args, options)
   }
@@ -238,7 +260,7 @@ export class Endpoints {
   ): Promise<Buffer> {
     checkCaller(operation, args, options, this)
     const target = elsewhere(operation, args, this.#site)
-    if (target !== undefined) return this.#forward(operation, args, target, options)
+    if (target !== undefined) return this.#forwardRead(operation, args, target, options)
     const answer = await this.#reads.answer(operation, args, options)
     const contact = this.contact()
     if (contact !== ALWAYS_FRESH) return encode(operation.reply, stamped(answer.reply, contact))
@@ -256,7 +278,7 @@ export class Endpoints {
       refuseAsPrimary(operation, args, this)
       return this.#forward(operation, args, target, options)
     }
-    const askLeader = leaderCall(operation, this.#options.ports.servers, options.signal)
+    const askLeader = leaderCall(operation, this.#options.ports.servers, options)
     if (askLeader) return askLeader(encode(operation.args, args))
     return encode(operation.reply, await this.#run(operation, args, options))
   }
@@ -273,7 +295,7 @@ export class Endpoints {
       }
       try {
         return await timed(operation.name, this.#options, () =>
-          operation.run({ ...this.#callContext(options, rights, isAskedAnew), rightsNow }, args),
+          operation.run(this.#callContext(options, rights, rightsNow, isAskedAnew), args),
         )
       } catch (error) {
         // Nothing was written, and by now the tables hold all that was answered before the call: it is repeated with the rights
@@ -292,14 +314,22 @@ export class Endpoints {
     return rightsNow()
   }
 
-  async #replyFrom<A extends RoutedArgs, R>(
-    operation: Forwarded<A> & { readonly reply: Kind<R> },
+  /** As #forward(), for a read. What the primary says of a token in place of this datacenter gives its bearer rights here. */
+  async #forwardRead<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
     args: A,
     datacenter: string,
     options: CallOptions,
-  ): Promise<R> {
-    const bytes = await this.#forward(operation, args, datacenter, options)
-    return decode(operation.reply, bytes, undefined, options.onUnreadable)
+  ): Promise<Buffer> {
+    const send = () => this.#forward(operation, args, datacenter, options)
+    const { sourceOf, reply } = operation
+    if (sourceOf === undefined || !namesTokenBySecret(args) || datacenterOf(args) === datacenter) return send()
+    const heard = await this.#word.heard(async () => {
+      const bytes = await send()
+      return { bytes, SourceRoots: sourceOf(decode(reply, bytes)) }
+    }, this.#tokens.wasGood(args.TokenID))
+    if (heard === undefined) throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the one that was copied' })
+    return heard.bytes
   }
 
   async #forward<A extends RoutedArgs>(
@@ -354,18 +384,19 @@ export class Endpoints {
   }
 
   /** @param areLatest - the rights were asked anew just now, so a write is not bound to the records that they are made of */
-  #callContext(options: CallOptions, rights: Rights, areLatest: boolean): Omit<CallContext, 'rightsNow'> {
-    const { router, ports, clock, random, log, minSessionTtlMs = DEFAULT_MIN_TTL_MS } = this.#options
+  #callContext(
+    options: CallOptions,
+    rights: Rights,
+    rightsNow: CallContext['rightsNow'],
+    areLatest: boolean,
+  ): CallContext {
     const { remoteAddress = '' } = options
     const grounds = areLatest ? undefined : rights.grounds
     const state = grounds ? onGrounds(this.#options.state, grounds) : this.#options.state
     const signal = () => options.signal
     const ask: CallContext['ask'] = (wire, args, to) =>
       this.#forwarder.ask(wire, this.#withForwardedToken(args), to, options.signal)
-    const rightsOf = (token: string) => this.rightsOf(token)
-    const { acl, maxValueBytes } = this
-    const dependencies = { state, router, ports, clock, random, log, minSessionTtlMs, maxValueBytes, acl, rightsOf }
-    return { ...this.#readContext, ...dependencies, rights, remoteAddress, signal, ask }
+    return { ...this.#shared, state, rights, rightsNow, remoteAddress, signal, ask }
   }
 
   /** Arguments with the token that another datacenter may see. */

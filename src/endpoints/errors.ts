@@ -51,6 +51,18 @@ export const endpointError = errorTable({
       `Cannot follow primary of cluster "${asked}": ${offered === '' ? 'the primary is the one that is copied already' : `the primary is of cluster "${offered}"`}`,
     hint: () => 'see `hanse federation status`',
   },
+  PRIMARY_CHANGED: {
+    status: 409,
+    message: ({ primary }: { primary: string }) =>
+      `Cannot follow primary "${primary}" yet: its data are others than when this was asked for`,
+    hint: () => 'see whether it has lost them; if it is to be followed all the same, repeat the command',
+  },
+  PRIMARY_REFUSES: {
+    status: 403,
+    message: ({ primary, reason }: { primary: string; reason: string }) =>
+      `Cannot keep what is here: primary "${primary}" refuses the token, so give one of its own with -primary-token-file: ${reason}`,
+    hint: () => 'repeat the command with -primary-token-file FILE, which holds a management token of the primary',
+  },
   PRIMARY_HAS_OTHERS: {
     status: 409,
     message: ({ primary, names }: { primary: string; names: readonly string[] }) =>

@@ -8,9 +8,11 @@ import { type Metrics, messageOf } from '#base'
 import {
   ACLTokenGetRequest,
   ACLTokenResponse,
+  DCSpecificRequest,
   decode,
   EmptyReadRequest,
   encode,
+  IndexedCARoots,
   type QueryOptions,
   type Struct,
 } from '#codec'
@@ -31,6 +33,11 @@ const TOKEN_READ: WireCall<ACLTokenGetRequest, ACLTokenResponse> = {
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
   reply: ACLTokenResponse,
+}
+const ROOTS: WireCall<DCSpecificRequest, IndexedCARoots> = {
+  name: 'ConnectCA.Roots',
+  args: DCSpecificRequest,
+  reply: IndexedCARoots,
 }
 const TOKEN_READ_TIMEOUT_MS = 10_000
 const PING_TIMEOUT_MS = 5_000
@@ -88,6 +95,12 @@ export class Forwarder {
       }
     }
     return ask({ RequireConsistent: true })
+  }
+
+  /** Asks a datacenter for its roots, by which a primary is known. */
+  askRoots(datacenter: string): Promise<IndexedCARoots> {
+    const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own: true }
+    return this.ask(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)
   }
 
   /** Whether a datacenter answers anything at all. */

@@ -57,6 +57,8 @@ export interface LiveAnswer<R> {
   readonly index: number
   /** True once something that it read has changed. */
   readonly outdated: boolean
+  /** Calls back once it is outdated, before anybody can have heard of what has changed. @returns cancels */
+  onOutdated(callback: () => void): () => void
   /** What `make` gives, made once per format as long as few formats are asked for, and kept with the answer. */
   bytes(format: string, make: (reply: R) => Buffer): Buffer
   /**
@@ -100,6 +102,10 @@ class Answer<R extends QueryMeta> implements LiveAnswer<R> {
     return this.watch.fired
   }
 
+  onOutdated(callback: () => void): () => void {
+    return this.watch.onFire(callback)
+  }
+
   bytes(format: string, make: (reply: R) => Buffer): Buffer {
     return this.#renderings.get(format, () => make(this.reply))
   }
@@ -113,6 +119,8 @@ class Answer<R extends QueryMeta> implements LiveAnswer<R> {
 export interface Hold<R> {
   /** Whether the caller's rights are those that the answer was made for. */
   stands(): boolean
+  /** Calls back once that may have changed. @returns cancels */
+  onChange(callback: () => void): () => void
   wait: LiveAnswer<R>['wait']
 }
 
@@ -141,6 +149,13 @@ export class HeldAnswer<R> implements LiveAnswer<R> {
 
   get outdated(): boolean {
     return this.#answer.outdated || !this.#hold.stands()
+  }
+
+  onOutdated(callback: () => void): () => void {
+    const cancels = [this.#answer.onOutdated(callback), this.#hold.onChange(callback)]
+    return () => {
+      for (const cancel of cancels) cancel()
+    }
   }
 
   bytes(format: string, make: (reply: R) => Buffer): Buffer {

@@ -8,7 +8,7 @@
 
 import type { Reach } from '#acl'
 import type { Clock, Logger, Random } from '#base'
-import type { Kind, QueryMeta, QueryOptions, QuerySource, Struct } from '#codec'
+import type { Kind, PrimaryRoots, QueryMeta, QueryOptions, QuerySource, Struct } from '#codec'
 import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './grounds.ts'
@@ -50,6 +50,11 @@ export interface OperationBase<A extends RoutedArgs, R> {
   readonly route?: DatacenterField<A>
   /** Whether it belongs to the primary though no datacenter, or this one, is named. */
   inPrimary?(args: A, facts: Facts): boolean
+  /**
+   * By what the datacenter is known that gave a reply, where the reply says what a token may do. In place of this datacenter only the
+   * primary that it copies may say that.
+   */
+  sourceOf?(reply: R): PrimaryRoots | null
   /** Refuses callers that may not do it, before anything is read or written. @throws HanseError PERMISSION_DENIED */
   authorize?(args: A, rights: Rights, facts: Facts): void
   /** The token that it is judged by, where that is not `Token`. */

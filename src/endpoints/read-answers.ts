@@ -143,6 +143,7 @@ export class ReadAnswers {
     }
     return new HeldAnswer(answer, {
       stands,
+      onChange: (callback) => tokens.onChange(token, callback),
       wait: (minIndex, timeoutMs, remoteAddress, end) => {
         const options = { timeoutMs, asker: askerAt(remoteAddress, rights.accessor) }
         return this.#answers.wait(question, minIndex, options, {

@@ -76,15 +76,17 @@ export function checkCaller<A extends RoutedArgs>(
  * The way to have the leader do a call, where only that can and we are not it.
  *
  * @param servers - those of this datacenter; absent where there is only one
+ * @param caller - its signal ends the call; asked for only where there is one to make, because it is costly to have
  * @returns takes encoded arguments and gives the encoded reply
  */
 export function leaderCall(
   { name, onLeader }: Pick<AnyOperation, 'name' | 'onLeader'>,
   servers: Ports['servers'],
-  signal: AbortSignal | undefined,
+  caller: { readonly signal?: AbortSignal | undefined },
 ): ((body: Buffer) => Promise<Buffer>) | undefined {
   if (!onLeader || !servers || servers.leading) return undefined
   return async (body) => {
+    const { signal } = caller
     try {
       return await servers.askLeader(name, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
     } catch (error) {

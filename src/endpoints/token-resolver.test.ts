@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { systemClock, systemRandom } from '#base'
+import { ManualClock, systemClock, systemRandom } from '#base'
 import {
   ACLPolicy,
   ACLPolicyBatchGetRequest,
@@ -12,9 +12,11 @@ import {
   ACLRoleBatchGetRequest,
   ACLToken,
   ACLTokenGetRequest,
+  DataSet,
   DCSpecificRequest,
   DirEntry,
   decode,
+  FollowedPrimary,
   KeyRequest,
   Node,
 } from '#codec'
@@ -231,6 +233,7 @@ test('what the primary said of a token counts without it, though a policy of it 
       const dc2 = all.of('dc2')
       const token = await putToken(all.of('dc1'), 1)
       const copy = ACLToken.of({ AccessorID: token, SecretID: token, Policies: [{ ID: POLICY, Name: '' }] })
+      await dc2.state.write((tx) => tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc1' })))
       await dc2.state.write((tx) => [tx.putAclToken(copy), tx.putNode(Node.of({ Node: 'n', Address: '10.0.0.1' }))])
       const seen = async () => (await nodes(dc2, token)).Nodes?.length
       assert.equal(await seen(), 1)
@@ -264,6 +267,29 @@ test('what the primary said of a token that could not be copied counts while the
       assert.equal((await nodes(dc2, token)).Nodes?.length, 1)
     },
     { tokenTtlMs: 0 },
+  ))
+
+test('what the primary said of a token counts while the primary has lost its data, until somebody decides to follow it', () =>
+  withFederation(
+    async (all) => {
+      const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
+      const begin = (ID: string) => dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID })))
+      const follow = (DataOrigin: string) =>
+        dc2.state.write((tx) => tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc1', DataOrigin })))
+      await begin('first')
+      await follow('first')
+      const [known, deleted] = [await putToken(dc1, 1), await putToken(dc1, 2)]
+      await Promise.all([nodes(dc2, known), nodes(dc2, deleted)])
+      await dc1.state.write((tx) => tx.deleteAclToken(deleted))
+      await assert.rejects(nodes(dc2, deleted), { code: 'ACL_NOT_FOUND' })
+      await begin('second')
+      await dc1.state.write((tx) => tx.deleteAclToken(known))
+      await nodes(dc2, known)
+      for (const token of [deleted, id(9)]) await assert.rejects(nodes(dc2, token), { code: 'ACL_NOT_FOUND' })
+      await follow('second')
+      await assert.rejects(nodes(dc2, known), { code: 'ACL_NOT_FOUND' })
+    },
+    { tokenTtlMs: 0, replicatesTokens: false },
   ))
 
 test('where all tokens are copied, an unknown one is none while the primary is gone, whatever the down policy', () =>
@@ -340,3 +366,18 @@ test('what belongs to the primary goes there from a secondary, and reads of toke
     },
     { replicatesTokens: false },
   ))
+
+test('who holds an answer hears of the end of a token, however far away it was', async () => {
+  const clock = new ManualClock()
+  const all = await federation(['dc1'], { acl: ON, clock })
+  const days = 3 * 24 * 3_600_000
+  const token = await putToken(all.of('dc1'), 1, { ExpirationTime: new Date(clock.wallMs() + days).toISOString() })
+  await all.of('dc1').endpoints.rightsOf(token)
+  let calls = 0
+  all.of('dc1').endpoints.onRightsChange(token, () => calls++)
+  clock.advance(days - 1)
+  assert.equal(calls, 0)
+  clock.advance(1)
+  assert.equal(calls, 1)
+  await all.close()
+})

@@ -5,10 +5,11 @@
  * tells), or the token ends. A secondary asks the primary about a token, or a policy of one, that has not arrived yet:
  * so a token that was made a moment ago, by a login too, is good at once. That answer counts for a while.
  *
- * What counts while the primary is gone: what is known of a token; where all tokens are copied here, an unknown one is
- * none; else the down policy decides. It never decides while the primary answers, however many ask: made-up tokens cost
- * nothing, and with `allow` a flood of them would be a way in. So they wait for their turn, and known ones do not wait with
- * them.
+ * What counts while the primary is gone: what is known of a token; where all tokens are copied here, an unknown one is none; else the
+ * down policy decides. It never decides while the primary answers, however many ask: made-up tokens cost nothing, and with `allow` a
+ * flood of them would be a way in. So they wait for their turn, and known ones do not wait with them.
+ *
+ * While the primary is not the one that is copied, what is known counts as well, and an unknown token is none: see primary-word.ts.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; docs/protocol/federation.md §11.
  */
@@ -30,6 +31,7 @@ import type { ReadTx, State, Watch } from '#state'
 import { type AclPort, copiesTokens } from './acl-port.ts'
 import { endpointError } from './errors.ts'
 import { groundsOf } from './grounds.ts'
+import { isNotFound, type PrimaryWord } from './primary-word.ts'
 import { ALL_RIGHTS, Rights } from './rights.ts'
 import { type TurnLimits, Turns } from './turns.ts'
 
@@ -41,8 +43,6 @@ export const UNKNOWN_TOKENS: TurnLimits = { running: 256, waiting: 8192 }
 const KNOWN_TOKENS: TurnLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
 /** A longer one is none: tokens are UUIDs, or what a configuration names. */
 const MAX_TOKEN_CHARACTERS = 256
-/** Ends of tokens that are farther away get no timer: they are noticed when the token is used again. */
-const MAX_TIMER_MS = 24 * 3_600_000
 
 const DENY_ALL = compileAuthorizer([], { defaultPolicy: 'deny' })
 const ALLOW_ALL = compileAuthorizer([], { defaultPolicy: 'allow' })
@@ -76,6 +76,7 @@ export interface TokenResolverOptions {
   readonly log: Logger
   /** Asks the primary about a token by its secret, with all that it links to. `wasGood`: it was valid before. */
   readonly askPrimary: (secret: string, wasGood: boolean) => Promise<ACLTokenResponse>
+  readonly word: PrimaryWord
   /** Whether the primary answers anything. */
   readonly primaryAnswers: () => Promise<boolean>
 }
@@ -132,7 +133,7 @@ export class TokenResolver {
     if (secret.length > MAX_TOKEN_CHARACTERS) throw aclError('ACL_NOT_FOUND', { subject: '' })
     const asked = this.#asking.get(secret)
     if (asked !== undefined) return asked
-    const turns = this.#isKnown(secret) ? this.#known : this.#unknown
+    const turns = this.wasGood(secret) ? this.#known : this.#unknown
     const turn = turns.take(networkOf(remoteAddress), () => this.#ask(secret))
     const asking = turn.finally(() => this.#asking.delete(secret))
     this.#asking.set(secret, asking)
@@ -140,7 +141,7 @@ export class TokenResolver {
   }
 
   /** Whether a token is here, or was good before. */
-  #isKnown(secret: string): boolean {
+  wasGood(secret: string): boolean {
     const { state } = this.#options
     return this.#resolved.has(secret) || state.read((tx) => tx.aclTokens.bySecret(secret)).value !== undefined
   }
@@ -157,7 +158,7 @@ export class TokenResolver {
     const known = acl.enabled ? this.#resolved.get(token === '' ? ANONYMOUS_SECRET : token) : undefined
     if (known === undefined) return () => {}
     const leftMs = Math.min(known.endsWallMs - clock.wallMs(), known.askAgainMs - clock.nowMs())
-    const timer = leftMs <= MAX_TIMER_MS ? clock.after(Math.max(0, leftMs), callback) : undefined
+    const timer = Number.isFinite(leftMs) ? clock.after(Math.max(0, leftMs), callback) : undefined
     const unwatch = known.watch.onFire(callback)
     return () => {
       timer?.cancel()
@@ -227,21 +228,31 @@ export class TokenResolver {
   }
 
   async #ask(secret: string): Promise<Rights> {
-    const { askPrimary, state, clock, acl } = this.#options
+    const { state, clock, acl, word, askPrimary } = this.#options
     const { value: local, watch } = this.#find(secret)
     const isHere = local !== undefined
     const forAWhile = (): Lifetime => ({ watch, askAgainMs: clock.nowMs() + acl.tokenTtlMs, isHere })
     try {
-      const { Token, ExpandedPolicies, ExpandedRoles } = await askPrimary(secret, this.#isKnown(secret))
+      const wasGood = this.wasGood(secret)
+      // It is asked at once whose word it is, since the leader may not have noticed yet: services would be refused by a primary that
+      // has lost its data, and its new operators let in.
+      const told = await word.heard(() => askPrimary(secret, wasGood), wasGood)
+      if (told === undefined) {
+        const known = this.#extended(secret, local, forAWhile())
+        if (known !== undefined) return known
+        throw word.refusal()
+      }
+      const { Token, ExpandedPolicies, ExpandedRoles } = told
       this.#isDown = false
       if (Token === null || Token.Local) throw aclError('ACL_NOT_FOUND', { subject: '' })
       this.#refuseExpired(Token)
       const { policies } = state.read((tx) => linked(tx, Token, ExpandedPolicies ?? [], ExpandedRoles ?? [])).value
       return this.#keep(secret, Token, policies, forAWhile())
     } catch (error) {
-      if (aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))) {
+      if (isNotFound(error)) {
         this.#resolved.delete(secret)
-        throw aclError('ACL_NOT_FOUND', { subject: '' })
+        if (aclError.is(error, 'ACL_NOT_FOUND')) throw error
+        throw word.isUndecided ? word.refusal() : aclError('ACL_NOT_FOUND', { subject: '' })
       }
       // What counts now does so for a while, too: else every call would wait for a primary that does not answer.
       return this.#extended(secret, local, forAWhile()) ?? this.#byDownPolicy(error)

@@ -10,10 +10,10 @@ import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/datacenters-fixture.ts'
+import { copiesInto } from './replication/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { Replicators } from './replication/replicators.ts'
 
-const [OWN, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
+const [FORMER, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 const denial = storedEntry(
   entryFromValue({ Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] }),
 )
@@ -22,31 +22,33 @@ test('a denial that is kept is in force all the time, though an older list of th
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
-  await dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: PRIMARY })))
-  await dc2.state.write((tx) => [tx.putCaRoots(StoredRoots.of({ ClusterID: OWN })), tx.putConfigEntry(denial)])
+  await dc1.state.write((tx) => [tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER })), tx.putConfigEntry(denial)])
   const isThere = () => dc2.state.read((tx) => tx.configEntries.get('service-intentions', 'db')).value !== undefined
   const identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
-  const copies = new Replicators('dc1', {
-    ...dependencies,
-    state: dc2.state,
-    locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
-    requireFederationStates: () => {},
-    identity,
-  })
-  // Once the primary has been met, the answer to one list is held back until somebody has decided.
+  const copies = copiesInto(dc2.state, dependencies)
+  // The primary gets the data of another cluster, and the answer to one list is held back until somebody has decided.
+  let isOther = false
   const decided = Promise.withResolvers<void>()
   const held = Promise.withResolvers<void>()
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)
   dc1.endpoints.handle = async (method, ...rest) => {
     const answer = await handle(method, ...rest)
-    if (method !== configEntry.listAll.name || identity.stranger === undefined) return answer
+    if (method !== configEntry.listAll.name || !isOther) return answer
     held.resolve()
     await decided.promise
     return answer
   }
   copies.start(dc2.endpoints)
   try {
+    await eventually('the denial is copied', isThere)
+    isOther = true
+    await dc1.state.write((tx) => {
+      tx.deleteConfigEntry('service-intentions', 'db')
+      tx.putCaRoots(StoredRoots.of({ ClusterID: PRIMARY }))
+    })
     await held.promise
+    const copiedMs = copies.status['config-entries']?.lastSuccessWallMs ?? 0
+    await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
     await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: PRIMARY, Keep: true }))
     let wasAway = false
     const watch = () => {
@@ -56,7 +58,9 @@ test('a denial that is kept is in force all the time, though an older list of th
     }
     watch()
     decided.resolve()
-    await eventually('the primary is copied', () => copies.status['config-entries']?.lastSuccessWallMs !== undefined)
+    await eventually('the primary is copied', () => {
+      assert.ok((copies.status['config-entries']?.lastSuccessWallMs ?? 0) > copiedMs)
+    })
     assert.ok(isThere() && !wasAway)
   } finally {
     copies.stop()

@@ -6,6 +6,10 @@ import { errorTable } from '#base'
 /** What becomes of tokens that a primary's data do not replace, for who decides to take them. */
 export const LOSING_TOKENS = 'tokens of this datacenter alone that would lose a denial by that are deleted'
 
+/** Who decides for a primary, where there is access control: its own tokens do not count before. */
+export const AS_OPERATOR =
+  '(with access control: by a token of this datacenter with operator:write, or by "recovery.token" in the data directory of its server)'
+
 export const federationError = errorTable({
   REPLICATION_TOKEN_TOO_WEAK: {
     status: 500,
@@ -29,10 +33,13 @@ export const federationError = errorTable({
   },
   PRIMARY_REPLACED: {
     status: 500,
+    /** `known`: empty where the primary has the same cluster ID, and other data. */
     message: ({ datacenter, known, found }: { datacenter: string; known: string; found: string }) =>
-      `Cannot copy from primary "${datacenter}": ${found === '' ? 'it does not say which cluster it is' : `it is cluster "${found}"`}, and what is here is of cluster "${known}"`,
+      known === ''
+        ? `Cannot copy from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} data that began anew, and what is here is of those before`
+        : `Cannot copy from primary "${datacenter}": ${found === '' ? 'it does not say which cluster it is' : `it is cluster "${found}"`}, and what is here is of cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
-      `restore the primary from its snapshot; or, to take the new one, whose data replace those here, while ${LOSING_TOKENS}: hanse federation follow-primary ${found === '' ? 'CLUSTER-ID' : found}`,
+      `restore the primary from its snapshot; or, to take the new one, whose data replace those here, while ${LOSING_TOKENS}: ${found === '' ? 'set connect.enabled there, which gives it an ID to follow it by' : `hanse federation follow-primary ${found} ${AS_OPERATOR}`}`,
   },
   REPLICATED_ELSEWHERE: {
     status: 500,
@@ -51,7 +58,7 @@ export const federationError = errorTable({
     hint: ({ found }: { found: string }) =>
       found === ''
         ? 'the primary has no certificate authority yet, by which it is known: set connect.enabled there'
-        : `to keep it, run in this datacenter: hanse federation follow-primary -keep ${found}; to let it go, while ${LOSING_TOKENS}: the same without -keep`,
+        : `to keep it, run in this datacenter: hanse federation follow-primary -keep ${found}; to let it go, while ${LOSING_TOKENS}: the same without -keep ${AS_OPERATOR}`,
   },
   REPLICATION_FILTERED: {
     status: 500,

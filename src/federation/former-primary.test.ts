@@ -3,9 +3,8 @@
  * conflict.
  */
 import assert from 'node:assert/strict'
-import { after, before, beforeEach, test } from 'node:test'
+import { after, before, test } from 'node:test'
 import { policyHash } from '#acl'
-import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import {
   ACLPolicy,
   CARoot,
@@ -13,13 +12,14 @@ import {
   FederationState,
   FollowedPrimary,
   FollowPrimaryRequest,
+  IndexedCARoots,
   ServiceDefaults,
 } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
 import { StoredAuthority, StoredRoots, type WriteTx } from '#state'
 import type { Content } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
+import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
@@ -27,14 +27,14 @@ const CLUSTER = '11111111-1111-1111-1111-111111111111'
 const TRUST_DOMAIN = `${CLUSTER}.consul`
 const [root, intermediate] = [createCertificateAuthority().certPem, createCertificateAuthority().certPem]
 
-let both: Federation
-/** The former primary. */
-let dc1: Datacenter
-/** The primary. */
-let dc2: Datacenter
-let identity: PrimaryIdentity
+const rootsOf = (TrustDomain: string) => IndexedCARoots.of({ TrustDomain })
 
-const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
+/** The former primary. */
+let dc1: CopyingPair['dc1']
+/** The primary. */
+let dc2: CopyingPair['dc2']
+let identity: CopyingPair['identity']
+let close: CopyingPair['close']
 
 function putPolicy(tx: WriteTx, name: string): void {
   const ID = `00000000-0000-0000-0000-${Buffer.from(name.padEnd(6)).toString('hex')}`
@@ -48,10 +48,7 @@ const putAuthority = (tx: WriteTx, CertPEM: string) => {
 }
 
 before(async () => {
-  const acl = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true, replicationToken: () => Token } as const
-  both = await federation(['dc2', 'dc1'], { acl })
-  dc1 = both.of('dc1')
-  dc2 = both.of('dc2')
+  ;({ dc1, dc2, identity, close } = await copyingPair({ acl: copyingTokens(Token) }, 'dc2'))
   for (const { state } of [dc1, dc2]) {
     await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
     await state.write((tx) => {
@@ -63,23 +60,23 @@ before(async () => {
   }
   await dc1.state.write((tx) => putPolicy(tx, 'since'))
 })
-beforeEach(() => {
-  identity = new PrimaryIdentity('dc2', { ...dependencies, state: dc1.state })
-})
-after(() => both.close())
+after(() => close())
 
 const noteFollowed = (followed: Partial<FollowedPrimary>) =>
   dc1.state.write((tx) => void tx.putFollowedPrimary(FollowedPrimary.of(followed)))
 
 test('nothing is copied over data of its own from a primary that has no authority yet', async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
-  await assert.rejects(identity.check(''), { code: 'OWN_DATA', hint: /connect\.enabled/ })
+  await assert.rejects(identity.check(rootsOf('')), { code: 'OWN_DATA', hint: /connect\.enabled/ })
   assert.equal(identity.stranger, undefined, 'there is nothing to decide for')
 })
 
 test('a datacenter that signed with the root has data of its own, though it has the cluster ID of the primary', async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
-  await assert.rejects(identity.check(TRUST_DOMAIN), { code: 'OWN_DATA', message: /1 other config entry, 2 policies$/ })
+  await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), {
+    code: 'OWN_DATA',
+    message: /1 other config entry, 2 policies$/,
+  })
   assert.equal(identity.stranger?.Offered, CLUSTER)
 })
 
@@ -88,34 +85,35 @@ test('what it wrote since goes to the primary, and what both have is no obstacle
   const policies = dc2.state.read((tx) => tx.aclPolicies.all()).value
   assert.deepEqual(policies.find(({ Name }) => Name === 'since')?.Datacenters, ['dc1'])
   assert.equal(policies.find(({ Name }) => Name === 'both')?.Datacenters, null)
-  await identity.check(TRUST_DOMAIN)
+  await identity.check(rootsOf(TRUST_DOMAIN))
   assert.equal(identity.stranger, undefined)
 })
 
 test('of two clusters that two servers meet at the same time, one alone is copied', async () => {
-  const both = await federation(['dc2', 'dc3'])
-  const met = new PrimaryIdentity('dc2', { ...dependencies, state: both.of('dc3').state })
-  const checks = await Promise.allSettled(['a.consul', 'b.consul'].map((domain) => met.check(domain)))
-  await both.close()
+  const other = await copyingPair()
+  const checks = await Promise.allSettled(
+    ['a.consul', 'b.consul'].map((domain) => other.identity.check(rootsOf(domain))),
+  )
+  await other.close()
   assert.deepEqual(checks.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
 })
 
 test('a secondary that became the primary for a while has data of its own when it is one again', async () => {
   await dc1.state.write((tx) => putAuthority(tx, intermediate))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
-  await identity.check(TRUST_DOMAIN)
+  await identity.check(rootsOf(TRUST_DOMAIN))
   await new PrimaryIdentity('dc1', { ...dependencies, state: dc1.state }).forget()
-  await assert.rejects(identity.check(TRUST_DOMAIN), { code: 'OWN_DATA' })
+  await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
 })
 
 test('a secondary that an earlier release made the primary for a while has data of its own, until somebody decides', async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
-  await assert.rejects(identity.check(TRUST_DOMAIN), { code: 'OWN_DATA' })
+  await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
   assert.equal(identity.stranger?.Offered, CLUSTER)
   await dc1.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
   // Its own root signs until the primary has signed an intermediate.
-  await identity.check(TRUST_DOMAIN)
+  await identity.check(rootsOf(TRUST_DOMAIN))
 })
 
 test('a primary that gets back a snapshot of its time as a secondary still has data of its own', async () => {
@@ -133,5 +131,5 @@ test('a primary that gets back a snapshot of its time as a secondary still has d
     assert.equal(dc1.state.read((tx) => tx.followedPrimary()?.Datacenter).value, '')
   })
   end()
-  await assert.rejects(identity.check(TRUST_DOMAIN), { code: 'OWN_DATA' })
+  await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
 })

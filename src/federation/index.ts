@@ -4,6 +4,11 @@
  */
 export { federationError } from './errors.ts'
 export { Federation } from './federation.ts'
+// The parts that decide, for simulations of whole federations.
+export { compareFederationStates } from './gateways/federation-states.ts'
+export { GatewayLocator } from './gateways/gateway-locator.ts'
+export { Reachability } from './gateways/reachability.ts'
+export { type Listed, Replicator } from './replication/replication.ts'
 export { exportFederationSecret, gossipKeyInUse } from './secret/export-secret.ts'
 export { type FederationSecret, parseFederationSecret, renderFederationSecret } from './secret/secret.ts'
 export { secretFlaws } from './secret/secret-check.ts'
@@ -18,4 +23,7 @@ export {
   unawareOfCallerDatacenters,
   unheardDatacenters,
 } from './wan/servers.ts'
+export { WanFlood } from './wan/wan-flood.ts'
+export { WanJoin } from './wan/wan-join.ts'
 export { createWanLink, type WanLink } from './wan/wan-link.ts'
+export { WanRejoin } from './wan/wan-rejoin.ts'

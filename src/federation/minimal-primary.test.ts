@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { seededRandom } from '#base'
 import {
   certificateFacts,
   certificatesFromPem,
@@ -20,8 +20,7 @@ import { connectCa, Endpoints, type ForwardRequest, internal, NO_ACLS, type Rout
 import { State } from '#state'
 import { openMemory } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { Replicators } from './replication/replicators.ts'
+import { copiesInto, copyingTokens, dependencies } from './replication/copies-fixture.ts'
 
 interface Recorded {
   readonly method: string
@@ -63,7 +62,7 @@ function recordedPrimary() {
 const nowhere = async () => assert.fail('no gossip here')
 
 test('a secondary copies all that the smallest primary has, and its tokens are good', async (context) => {
-  const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
+  const base = { ...dependencies, random: seededRandom(1) }
   const engine = await openMemory()
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
   const { asked, router } = recordedPrimary()
@@ -80,21 +79,10 @@ test('a secondary copies all that the smallest primary has, and its tokens are g
       leaderAddress: () => '',
       peers: () => [],
     },
-    acl: {
-      ...NO_ACLS,
-      enabled: true,
-      defaultPolicy: 'deny',
-      replicatesTokens: true,
-      replicationToken: () => REPLICATION,
-    },
+    acl: { ...NO_ACLS, ...copyingTokens(REPLICATION) },
   })
-  const copies = new Replicators('dcp', {
-    ...base,
-    state,
-    locator: { replicationSucceeded: () => void copied.worked++, replicationFailed: () => void copied.failed++ },
-    requireFederationStates: () => {},
-    identity: new PrimaryIdentity('dcp', { ...base, state }),
-  })
+  const locator = { replicationSucceeded: () => void copied.worked++, replicationFailed: () => void copied.failed++ }
+  const copies = copiesInto(state, { ...base, locator }, 'dcp')
   copies.start(endpoints)
   context.after(async () => {
     copies.stop()

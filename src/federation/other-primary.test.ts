@@ -4,42 +4,32 @@
  */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
-import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
-import { FollowedPrimary, FollowPrimaryRequest, ServiceDefaults } from '#codec'
+import { FollowedPrimary, FollowPrimaryRequest, IndexedCARoots, ServiceDefaults } from '#codec'
 import { followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './replication/copies-fixture.ts'
+import { type CopyingPair, copyingPair, dependencies } from './replication/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
-import type { Replicators } from './replication/replicators.ts'
 
 const [FORMER, OTHER] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
-const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
-let both: Federation
-let dc1: Datacenter
-let dc2: Datacenter
-let copies: Replicators
+let dc1: CopyingPair['dc1']
+let dc2: CopyingPair['dc2']
+let copies: CopyingPair['copies']
+let close: CopyingPair['close']
 
 beforeEach(async () => {
-  both = await federation(['dc1', 'dc2'])
-  dc1 = both.of('dc1')
-  dc2 = both.of('dc2')
-  copies = copiesInto(dc2.state, dependencies)
+  ;({ dc1, dc2, copies, close } = await copyingPair())
   await dc2.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER }))
     tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc0', ClusterID: FORMER, EndIsNoted: true }))
     tx.putConfigEntry(ServiceDefaults.of({ Name: 'web', Protocol: 'http' }))
   })
 })
-afterEach(async () => {
-  copies.stop()
-  await both.close()
-})
+afterEach(() => close())
 
 const become = (ClusterID: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID })))
-const entriesOf = ({ state }: Datacenter) => state.read((tx) => tx.configEntries.all().length).value
+const entriesOf = ({ state }: CopyingPair['dc1']) => state.read((tx) => tx.configEntries.all().length).value
 const isCopied = () =>
   eventually('it is copied', () => copies.status['config-entries']?.lastSuccessWallMs !== undefined)
 
@@ -59,7 +49,9 @@ test('what was copied from another cluster stays until somebody has decided, and
   })
   assert.equal(entriesOf(dc2), 1)
   // Back to the former one, nothing has to be decided.
-  await new PrimaryIdentity('dc0', { ...dependencies, state: dc2.state }).check(`${FORMER}.consul`)
+  await new PrimaryIdentity('dc0', { ...dependencies, state: dc2.state }).check(
+    IndexedCARoots.of({ TrustDomain: `${FORMER}.consul` }),
+  )
   copies.wake()
   await eventually('it is offered again', () => {
     assert.equal(dc2.state.read((tx) => tx.followedPrimary()?.Offered).value, OTHER)

@@ -25,7 +25,7 @@ export function primaryAuthority(
     roots: async (minIndex, signal) => {
       const asked = { Datacenter: primaryDatacenter, MinQueryIndex: minIndex, MaxQueryTime: ROOTS_WAIT_NS }
       const roots = await endpoints().call(connectCa.roots, DCSpecificRequest.of(asked), { signal, internal: true })
-      await identity.check(roots.TrustDomain)
+      await identity.check(roots)
       return roots
     },
     signIntermediate: (CSR) =>

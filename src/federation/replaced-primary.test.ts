@@ -3,25 +3,22 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, FederationState, FollowPrimaryRequest, ServiceDefaults } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
 import { type State, StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
 import { primaryAuthority } from './primary-authority.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { Replicators } from './replication/replicators.ts'
+import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
 
 const REPLICATION = '00000000-0000-0000-0000-00000000bbbb'
 const [OLD, NEW] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 const management = { accessor: REPLICATION, secret: REPLICATION }
 
-let both: Federation
-let dc1: Datacenter
-let dc2: Datacenter
-let identity: PrimaryIdentity
-let copies: Replicators
+let dc1: CopyingPair['dc1']
+let dc2: CopyingPair['dc2']
+let identity: CopyingPair['identity']
+let copies: CopyingPair['copies']
+let close: CopyingPair['close']
 
 const become = (cluster: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: cluster })))
 
@@ -62,35 +59,13 @@ const allOf = (name: string) => ({ entries: [name], policies: [name], roles: [na
 const errors = () => Object.values(copies.status).map(({ lastError }) => lastError)
 
 before(async () => {
-  const acl = {
-    enabled: true,
-    defaultPolicy: 'deny',
-    replicatesTokens: true,
-    replicationToken: () => REPLICATION,
-  } as const
-  both = await federation(['dc1', 'dc2'], { acl })
-  dc1 = both.of('dc1')
-  dc2 = both.of('dc2')
-  const base = { clock: systemClock, random: systemRandom }
-  await seedAcls(dc1.state, base, { primary: true, initialManagement: management.secret })
+  ;({ dc1, dc2, copies, identity, close } = await copyingPair({ acl: copyingTokens(REPLICATION) }))
+  await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: management.secret })
   await become(OLD)
   await fill(dc1.state, 'old')
-  const dependencies = {
-    clock: systemClock,
-    random: systemRandom,
-    log: silentLogger,
-    metrics: new Metrics(),
-    state: dc2.state,
-  }
-  identity = new PrimaryIdentity('dc1', dependencies)
-  const locator = { replicationSucceeded: () => {}, replicationFailed: () => {} }
-  copies = new Replicators('dc1', { ...dependencies, locator, requireFederationStates: () => {}, identity })
   copies.start(dc2.endpoints)
 })
-after(async () => {
-  copies.stop()
-  await both.close()
-})
+after(() => close())
 
 test('an emptied primary of another cluster takes nothing away, and says who it is', async () => {
   await eventually('all is copied', () => assert.deepEqual(held(), allOf('old')))

@@ -7,6 +7,7 @@ import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { seconds } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
+import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
 import { federated, Installation, primaryValues, SECRET, secondaryValues } from './installation.ts'
 
@@ -155,4 +156,22 @@ test('what changes while no controller runs is made right once one does', async 
   const config = dc1.kubectl(`get secret ${SECRET} --output jsonpath='{.data.serverConfigJSON}' | base64 -d`)
   await clusters.until('the federation secret has the new address', config, (text) => text.includes(`"${ip}:443"`))
   await clusters.until('nothing is wrong', status('dc1'), isGood)
+})
+
+test('a primary that has lost its data is set up again, and followed by the commands of the page on backups', async (t) => {
+  clusters.sh(dc1.kubectl('scale statefulset consul-server --replicas=0'))
+  clusters.sh(dc1.kubectl('wait --for=delete pod --selector component=server --timeout=100s'))
+  clusters.sh(dc1.kubectl('delete persistentvolumeclaim data-consul-consul-server-0'))
+  clusters.sh(dc1.kubectl('scale statefulset consul-server --replicas=1'))
+  await clusters.until('access control is set up again', dc1.consulAsManager('acl token list'))
+  assert.throws(() => clusters.sh(dc1.consulAsManager('kv get kept')), /No key exists/)
+
+  const page = new Page('docs/operating/backup.md')
+  while (!page.rest[0]?.text.startsWith('kubectl')) page.next('sh', '')
+  const [restart = '', look = '', follow = ''] = page.commands('kubectl rollout restart')
+  clusters.sh(restart)
+  const shown = /follow-primary (\S+)/
+  const said = await clusters.until('the ID is shown', `${look} || true`, (text) => shown.test(text))
+  clusters.sh(follow.replace('CLUSTER-ID', shown.exec(said)?.[1] ?? ''))
+  await federated(clusters, [dc1, dc2], t, 'decision to follow')
 })

@@ -104,6 +104,8 @@ test('a primary and a secondary are set up and see each other', async () => {
   servers = [server1, await begin(dc2, 'hanse agent')]
   gateways = [gateway1, await begin(dc2, 'hanse connect proxy -gateway=mesh')]
   await seeEachOther(page.commands('hanse members -wan'))
+  // Here nothing was made before they joined; test/e2e-local/stranger-primary.test.ts has such a datacenter.
+  page.next('sh', 'hanse federation follow-primary')
 })
 
 test('services are found by DNS and HTTP, in both datacenters, as the page says', async () => {
@@ -278,6 +280,9 @@ test('a datacenter is saved, and restored on a machine that has lost its data', 
   await follow(dc1, 'umask 077')
   assert.equal(await dc1.run('hanse kv get web/config'), '1\n')
   await seeEachOther(VERIFIED)
+  // There are no data any more in test/e2e-local/stranger-primary.test.ts and in test/kube/changes.test.ts.
+  page.next('sh', 'hanse federation status')
+  page.next('sh', 'kubectl rollout restart')
 })
 
 test('a federation that is healthy has no problems', async () => {

@@ -35,7 +35,7 @@ export const ACL_KEYS: KeyTable = {
       master: old('string', 'acl.tokens.initial_management', true),
       agent_recovery: used(
         'string',
-        'Opens this agent alone, also while no token can be checked: `agent:write` here, and `node:read` on all members',
+        'Opens this agent alone, also while no token can be checked: `agent:write` here, `node:read` on all members, and the decision which primary is followed. `recovery.token` in the data directory is another one, made at each start',
         { secret: true },
       ),
       agent_master: old('string', 'acl.tokens.agent_recovery', true),

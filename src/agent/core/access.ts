@@ -6,7 +6,15 @@ import type { State } from '#state'
 import { type AgentTokens, takeBootstrapReset } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-export function aclPort({ config, dataDir }: CoreOptions, tokens: AgentTokens, federation: Federation): AclPort {
+/** What access control is made from. */
+export interface AccessParts {
+  readonly tokens: AgentTokens
+  /** That of the data directory; empty where there is none. */
+  readonly recoveryToken: string
+  readonly federation: Federation
+}
+
+export function aclPort({ config, dataDir }: CoreOptions, { tokens, recoveryToken, federation }: AccessParts): AclPort {
   const { acl, datacenter, primaryDatacenter } = config
   return {
     enabled: acl.enabled,
@@ -17,7 +25,7 @@ export function aclPort({ config, dataDir }: CoreOptions, tokens: AgentTokens, f
     keyListPolicy: acl.enableKeyListPolicy,
     replicatesTokens: datacenter !== primaryDatacenter && acl.enableTokenReplication,
     replicationToken: () => tokens.get('replication'),
-    recovery: () => ({ token: tokens.get('agent_recovery'), node: config.nodeName }),
+    recovery: () => ({ tokens: [tokens.get('agent_recovery'), recoveryToken], node: config.nodeName }),
     takeBootstrapReset: () => takeBootstrapReset(dataDir),
     replicationStatus: () => federation.aclReplicationStatus(acl.enabled),
   }

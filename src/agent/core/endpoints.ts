@@ -16,6 +16,7 @@ import type { CoreDependencies, CoreOptions } from './options.ts'
 
 export interface EndpointsParts {
   readonly tokens: AgentTokens
+  readonly recoveryToken: string
   readonly gossip: Gossip
   readonly state: State
   readonly federation: Federation
@@ -64,6 +65,6 @@ export function makeEndpoints(options: CoreOptions, dependencies: CoreDependenci
       maxMs: config.maxQueryTimeMs,
       callMs: config.limits.rpcClientTimeoutMs,
     },
-    acl: aclPort(options, parts.tokens, federation),
+    acl: aclPort(options, parts),
   })
 }

@@ -3,7 +3,7 @@
  * the rights are asked here.
  */
 import type { ServerResponse } from 'node:http'
-import { type Rights, recoveryRights, requireServiceWrite } from '#endpoints'
+import { type CallOptions, type Rights, recoveryRights, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import type { HeaderList } from '../http/answer.ts'
 import { FILTERED_HEADER } from '../http/read-plan.ts'
@@ -17,6 +17,17 @@ export type Need = (rights: Rights, request: ApiRequest) => void
 /** The rights of who asks this agent, also by its recovery token. @throws HanseError ACL_NOT_FOUND */
 export function rightsOf({ endpoints }: RouteContext, request: ApiRequest): Rights | Promise<Rights> {
   return recoveryRights(endpoints.acl, request.token) ?? endpoints.rightsOf(request.token, request.remoteAddress)
+}
+
+/**
+ * As who a request asks the endpoints for what a recovery token of this agent opens there: as the server itself. The token is sent
+ * nowhere, and is none for another datacenter.
+ */
+export function recovering({ endpoints }: RouteContext, request: ApiRequest): CallOptions {
+  const { datacenter, token, signal, remoteAddress } = request
+  const isHere = datacenter === '' || datacenter === endpoints.datacenter
+  if (!isHere || recoveryRights(endpoints.acl, token) === undefined) return request
+  return { signal, remoteAddress, internal: true }
 }
 
 /**

@@ -4,14 +4,13 @@
 import assert from 'node:assert/strict'
 import { get } from 'node:http'
 import { after, before, test } from 'node:test'
-import { LogSink, Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { LogSink, Metrics } from '#base'
 import { NodeService } from '#codec'
 import type { Watch } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { AgentPort } from '../agent-port.ts'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { ask, emptyAgent, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import type { HttpServer } from '../http/server.ts'
-import { httpApi } from '../http-api.ts'
 
 let federation: TwoDatacenters
 const servers: HttpServer[] = []
@@ -26,10 +25,9 @@ after(async () => {
 })
 
 async function serve(agent: Partial<AgentPort>): Promise<number> {
-  const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints: federation.dc1.endpoints, agent: { ...emptyAgent(), ...agent } })
+  const { server, port } = await serveApi(federation.dc1.endpoints, { agent: { ...emptyAgent(), ...agent } })
   servers.push(server)
-  return (await server.listen({ host: '127.0.0.1', port: 0 })).port
+  return port
 }
 
 test('monitor sends lines of the level asked for until the caller leaves', async () => {

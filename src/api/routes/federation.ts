@@ -7,6 +7,7 @@ import {
   FederationState,
   FederationStateQuery,
   FollowedPrimary,
+  FollowPrimaryBody,
   FollowPrimaryRequest,
   GatewayTrafficRequest,
   list,
@@ -20,11 +21,14 @@ import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
 import { asJson, type Presented } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
+import { recovering } from './agent-rights.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: Presented = { kind: 'bare', status: 404, meta: false }
 /** Some 100 bytes for each datacenter of a large federation. */
 const MAX_TRAFFIC_BYTES = 64 * 1024
+/** One token. */
+const MAX_FOLLOW_BYTES = 4 * 1024
 const gateways = map(list(CheckServiceNode))
 const state = pointer(FederationState)
 
@@ -50,7 +54,7 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
       pattern: '/v1/internal/federation-status',
       methods: {
         GET: call(async (request) =>
-          jsonAnswer(await agent.federationStatus(request.datacenter, request), request.pretty),
+          jsonAnswer(await agent.federationStatus(request.datacenter, recovering(context, request)), request.pretty),
         ),
       },
       refuses: 'nothing',
@@ -69,13 +73,22 @@ function trafficHandler(agent: AgentPort): Handler {
   })
 }
 
-/** Decides which primary is copied, by its cluster ID. */
-function followHandler({ endpoints }: RouteContext): Handler {
+/**
+ * Decides which primary is copied, by its cluster ID. A recovery token of this server is proof enough: its bearer has the server's
+ * settings in hand.
+ */
+function followHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const ClusterID = request.query.get('cluster') ?? ''
     const Keep = request.query.has('keep')
-    const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep })
-    return jsonAnswer(FollowedPrimary.toJson(await endpoints.call(followPrimary, args, request)), request.pretty)
+    const body = await request.body(MAX_FOLLOW_BYTES)
+    const { PrimaryToken } =
+      body.length === 0
+        ? FollowPrimaryBody.of()
+        : decodeBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
+    const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken })
+    const followed = await context.endpoints.call(followPrimary, args, recovering(context, request))
+    return jsonAnswer(FollowedPrimary.toJson(followed), request.pretty)
   })
 }
 

@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; JSON as in test/vectors/http-acl.json.
  */
-import { bool, jsonOmitEmpty, list, map, pointer, string, struct, wireOmitEmpty } from '../schema.ts'
+import { bool, jsonOmitEmpty, list, map, pointer, string, struct, wireOmitEmpty, wireOnly } from '../schema.ts'
 import {
   ACLAuthMethod,
   ACLAuthMethodListStub,
@@ -72,11 +72,22 @@ const expansion = {
   AgentACLDownPolicy: string,
   ResolvedByAgent: string,
 }
+/** By what a primary is known: the fields of IndexedCARoots that say it. */
+export const PrimaryRoots = struct('PrimaryRoots', {
+  TrustDomain: string,
+  DataSet: string,
+  DataOrigin: string,
+  Roots: list(struct('RootID', { ID: string, Active: bool })),
+})
+export type PrimaryRoots = ReturnType<typeof PrimaryRoots.of>
+
 /** Answers the read of one token, which is null when there is none; the `Expanded…` fields only if asked for. */
 export const ACLTokenResponse = struct('ACLTokenResponse', {
   Token: pointer(ACLToken),
   Redacted: bool,
   SourceDatacenter: string,
+  /** By what the datacenter that answers was known at that moment; null for a program that does not say it. Hanse's own. */
+  SourceRoots: wireOnly(wireOmitEmpty(pointer(PrimaryRoots))),
   ...expansion,
   ...queryMeta,
 })

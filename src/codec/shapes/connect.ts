@@ -16,6 +16,7 @@ import {
   time,
   uint,
   uint64,
+  wireOmitEmpty,
   wireOnly,
 } from '../schema.ts'
 import { queryMeta, raftIndex } from './common.ts'
@@ -49,6 +50,9 @@ export const IndexedCARoots = struct('IndexedCARoots', {
   ActiveRootID: string,
   TrustDomain: string,
   Roots: list(CARoot),
+  /** The ID of the datacenter's data set, and of the one in which its data began; the latter is empty where that is not known. Hanse's own. */
+  DataSet: wireOnly(wireOmitEmpty(string)),
+  DataOrigin: wireOnly(wireOmitEmpty(string)),
   ...queryMeta,
 })
 export type IndexedCARoots = ReturnType<typeof IndexedCARoots.of>

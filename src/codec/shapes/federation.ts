@@ -30,16 +30,23 @@ export const KeptCopies = struct('KeptCopies', { Policies: map(string), Roles: m
 export type KeptCopies = ReturnType<typeof KeptCopies.of>
 
 /**
- * Which primary a secondary copies. A datacenter that is set up anew has the old name and another cluster ID: then nothing
- * more is copied until somebody decides.
+ * Which primary a secondary copies. A datacenter that is set up anew has the old name, and another cluster ID or at least other
+ * data: then nothing more is copied until somebody decides.
  */
 export const FollowedPrimary = struct('FollowedPrimary', {
   Datacenter: string,
   /** The ID in the mesh's trust domain, made once in the life of a primary; empty while none has been copied yet. */
   ClusterID: string,
-  /** The cluster ID that the primary has now, where it is another one; else empty. */
+  /** The cluster ID that the primary has now, where it is another one, or the same with other data; else empty. */
   Offered: string,
   OfferedAt: time,
+  /**
+   * Where the data of either are, and began (IndexedCARoots): settings can give a cluster that begins anew the ID of the old one.
+   * DataOrigin is empty while the primary has never said it. Hanse's own.
+   */
+  DataSet: wireOnly(wireOmitEmpty(string)),
+  DataOrigin: wireOnly(wireOmitEmpty(string)),
+  OfferedDataOrigin: wireOnly(wireOmitEmpty(string)),
   /** Whether the writer empties this record once the datacenter is the primary; earlier releases left it. Hanse's own. */
   EndIsNoted: wireOnly(wireOmitEmpty(bool)),
   /** What the offered primary has got from here; null where that is not known. Hanse's own. */
@@ -62,8 +69,13 @@ export const FollowPrimaryRequest = struct('FollowPrimaryRequest', {
   /** Whether the primary first gets what this datacenter has made by itself. */
   Keep: bool,
   Token: string,
+  /** The token that the primary is asked with, where it does not know `Token`. */
+  PrimaryToken: wireOmitEmpty(string),
 })
 export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>
+
+/** The body of that request over HTTP, whose parameters name the cluster: secrets are in no URL. */
+export const FollowPrimaryBody = struct('FollowPrimaryBody', { PrimaryToken: string })
 
 /** What a mesh gateway has passed on to one datacenter since its start. */
 const Passed = struct('Passed', { Connections: uint, BytesSent: uint, BytesReceived: uint })

@@ -6,7 +6,21 @@
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { goJsonError } from '../go-json.ts'
-import { any, bool, int, type Kind, list, map, pointer, string, struct, time, uint, withJson } from '../schema.ts'
+import {
+  any,
+  bool,
+  int,
+  type Kind,
+  list,
+  map,
+  pointer,
+  string,
+  struct,
+  time,
+  uint,
+  wireOmitEmpty,
+  withJson,
+} from '../schema.ts'
 import { durationNs, queryOptions, raftIndex } from './common.ts'
 
 /** Nanoseconds; "10s" in JSON. */
@@ -48,8 +62,16 @@ export type AutopilotSetConfigRequest = ReturnType<typeof AutopilotSetConfigRequ
  * Identifies the data of a datacenter: made once, kept over restarts and changes of engine. Servers with different IDs are of
  * different datacenters, whatever their names. `SinceMs`: when it began, in milliseconds since 1970. Hanse's own.
  */
-export const DataSet = struct('DataSet', { ID: string, SinceMs: uint, ...raftIndex })
+export const DataSet = struct('DataSet', {
+  ID: string,
+  SinceMs: uint,
+  /** Where the content was restored: the ID of the data set that it began in, or UNKNOWN_ORIGIN. Else empty: it began in this one. */
+  Origin: wireOmitEmpty(string),
+  ...raftIndex,
+})
 export type DataSet = ReturnType<typeof DataSet.of>
+/** The origin of data of which an earlier release did not say where they began. */
+export const UNKNOWN_ORIGIN = 'unknown'
 
 /** What one server says of itself. `LastContact`: how old its data may be, as text. */
 export const RaftStats = struct('RaftStats', { LastContact: string, LastTerm: uint, LastIndex: uint })

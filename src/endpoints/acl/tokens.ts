@@ -28,9 +28,11 @@ import {
   ACLTokenListStub,
   ACLTokenResponse,
   ACLTokenSetRequest,
+  type PrimaryRoots,
   string,
 } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
+import { rootsIn } from '../ca/connect-ca.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
 import { refuseOvertaken } from '../overtaken.ts'
 import type { Facts, FilteredReply, SharedRights } from '../rights.ts'
@@ -48,6 +50,12 @@ function shown(tx: ReadTx, token: ACLToken): ACLToken {
   }
 }
 
+/** By what this datacenter is known at this moment, for those who copy it. */
+function sourceIn(tx: ReadTx): PrimaryRoots {
+  const { TrustDomain, DataSet, DataOrigin, Roots } = rootsIn(tx)
+  return { TrustDomain, DataSet, DataOrigin, Roots: Roots?.map(({ ID, Active }) => ({ ID, Active })) ?? null }
+}
+
 /** Reads go to the primary where tokens are not copied here. */
 const readsInPrimary = ({ acl }: Facts): boolean => acl.enabled && !acl.replicatesTokens
 
@@ -58,6 +66,7 @@ export const tokenRead = readOperation({
   reply: ACLTokenResponse,
   scope: 'datacenter',
   inPrimary: (_, facts) => readsInPrimary(facts),
+  sourceOf: ({ SourceRoots }) => SourceRoots,
   bearer: ({ TokenIDType, Token }) => (TokenIDType === BY_SECRET ? '' : Token),
   authorize(args, rights, facts) {
     if (args.TokenIDType !== BY_SECRET) requireAclRead(rights, facts)
@@ -71,12 +80,11 @@ export const tokenRead = readOperation({
     if (found === undefined || isExpired(found, context.wallMs())) {
       throw aclError('ACL_NOT_FOUND', { subject: 'token does not exist' })
     }
-    const Token = shown(tx, found)
-    if (!args.Expanded) return ACLTokenResponse.of({ Token, SourceDatacenter: context.datacenter })
+    const answer = { Token: shown(tx, found), SourceDatacenter: context.datacenter, SourceRoots: sourceIn(tx) }
+    if (!args.Expanded) return ACLTokenResponse.of(answer)
     const { policies, roles } = linked(tx, found)
     return ACLTokenResponse.of({
-      Token,
-      SourceDatacenter: context.datacenter,
+      ...answer,
       ExpandedPolicies: policies.length === 0 ? null : policies,
       ExpandedRoles: roles.length === 0 ? null : roles,
     })

@@ -17,6 +17,7 @@ import {
   IndexedCARoots,
   IssuedCert,
   string,
+  UNKNOWN_ORIGIN,
 } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
@@ -36,14 +37,17 @@ export function portOf({ ports }: CallContext): CAPort {
 
 /** Returns the trusted roots of the whole federation; there are none until they are known here. */
 export function rootsIn(tx: ReadTx): IndexedCARoots {
+  const { ID = '', Origin = '' } = tx.dataSet() ?? {}
+  const data = { DataSet: ID, DataOrigin: Origin === UNKNOWN_ORIGIN ? '' : Origin || ID }
   const stored = tx.caRoots()
-  if (!stored) return IndexedCARoots.of()
+  if (!stored) return IndexedCARoots.of(data)
   const { CreateIndex, ModifyIndex } = stored
   const Roots = (stored.Roots ?? []).map((root) => CARoot.of({ ...root, CreateIndex, ModifyIndex }))
   return IndexedCARoots.of({
     ActiveRootID: Roots.find((root) => root.Active)?.ID ?? '',
     TrustDomain: stored.ClusterID === '' ? '' : trustDomainOf(stored.ClusterID),
     Roots,
+    ...data,
     Index: ModifyIndex,
   })
 }

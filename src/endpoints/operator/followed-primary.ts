@@ -2,11 +2,16 @@
  * Hanse.FollowPrimary: the decision to copy a primary that was set up anew. Until somebody decides, a secondary keeps what it has
  * (federation/replication/primary-identity.ts). Consul has no such operation.
  *
+ * Who decides must be known to this datacenter itself: by a token that it has, or by a server's recovery token
+ * (api/routes/federation.ts). The primary's word does not count before (primary-word.ts). What the primary is asked for the decision,
+ * it is asked with a token that it knows.
+ *
  * Tokens of this datacenter alone stay, and link to policies and roles that the primary does not have. So the record of the
  * decision also says which copies it has got of them: noted when all are there, before any token links to one. Those that would
  * lose a denial go: whoever has one must not be allowed more than before.
  */
 import { builtinPolicyById } from '#acl'
+import { messageOf } from '#base'
 import { FollowedPrimary, FollowPrimaryRequest, KeptCopies, ZERO_TIME } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
@@ -29,12 +34,22 @@ export const followPrimary = writeOperation({
   reply: FollowedPrimary,
   scope: 'datacenter',
   authorize: (_, rights) => rights.need(rights.allows.operatorWrite(), 'operator:write'),
-  async run(context, { ClusterID, Keep, Token }) {
+  async run(context, { ClusterID, Keep, Token, PrimaryToken }) {
     const { state, log, primaryDatacenter: primary } = context
+    const tokenThere = PrimaryToken || Token
+    const refused = (error: unknown): never => {
+      if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
+      throw endpointError('PRIMARY_REFUSES', { primary, reason: messageOf(error) }, error)
+    }
+    let origin: string | undefined
     const offered = (tx: ReadTx) => {
       const before = tx.followedPrimary() ?? FollowedPrimary.of()
-      if (before.Offered !== '' && before.Offered === ClusterID) return before
-      throw endpointError('PRIMARY_NOT_OFFERED', { asked: ClusterID, offered: before.Offered })
+      if (before.Offered === '' || before.Offered !== ClusterID) {
+        throw endpointError('PRIMARY_NOT_OFFERED', { asked: ClusterID, offered: before.Offered })
+      }
+      origin ??= before.OfferedDataOrigin
+      if (before.OfferedDataOrigin !== origin) throw endpointError('PRIMARY_CHANGED', { primary })
+      return before
     }
     const note = (Copies: KeptCopies | null) =>
       state.write((tx) => void tx.putFollowedPrimary({ ...offered(tx), Copies }))
@@ -43,7 +58,7 @@ export const followPrimary = writeOperation({
     let copies = state.read(offered).value.Copies
     if (Keep) {
       await note(null)
-      const kept = await keepOwnData(context, state.read(ownData).value, Token)
+      const kept = await keepOwnData(context, state.read(ownData).value, tokenThere).catch(refused)
       copies = kept.copies
       await note(copies)
       // Only now, when all else is in the primary: the error advises to follow it without -keep, which then loses nothing else.
@@ -54,14 +69,15 @@ export const followPrimary = writeOperation({
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
     copies ??= KeptCopies.of()
-    const there = await getCopies(context, copies, Token)
+    const there = await getCopies(context, copies, tokenThere).catch(refused)
     const { decided, deleted } = await linkToCopies(state, {
       copies,
       losesDenial: losesDenial(context, new Map(Object.entries({ ...copies.Policies, ...copies.Roles })), there),
       check: offered,
       decide(tx) {
         const before = offered(tx)
-        const followed = { ...before, ClusterID, Offered: '', OfferedAt: ZERO_TIME, Copies: KeptCopies.of() }
+        const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME, Copies: KeptCopies.of() }
+        const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
         tx.putFollowedPrimary(followed)
         return { before, followed }
       },

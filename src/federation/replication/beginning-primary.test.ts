@@ -9,8 +9,9 @@ import { FederationState, ServiceDefaults } from '#codec'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/datacenters-fixture.ts'
+import { copiesInto } from './copies-fixture.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
-import { Replicators } from './replicators.ts'
+import type { Replicators } from './replicators.ts'
 
 const CLUSTER = '22222222-2222-2222-2222-222222222222'
 let both: Federation
@@ -23,11 +24,9 @@ beforeEach(async () => {
   both = await federation(['dc1', 'dc2'])
   dc1 = both.of('dc1')
   dc2 = both.of('dc2')
-  const { state } = dc2
-  const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), state }
-  identity = new PrimaryIdentity('dc1', dependencies)
-  const locator = { replicationSucceeded: () => {}, replicationFailed: () => {} }
-  copies = new Replicators('dc1', { ...dependencies, locator, requireFederationStates: () => {}, identity })
+  const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
+  identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
+  copies = copiesInto(dc2.state, dependencies)
   await write(dc1, 'of-primary')
 })
 afterEach(async () => {

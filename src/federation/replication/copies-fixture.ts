@@ -1,19 +1,68 @@
 /**
- * A secondary that copies from `dc1`, without the rest of a federation.
+ * For tests: a primary, and a secondary that copies it, without the rest of a federation.
  */
+import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
+import type { AclPort } from '#endpoints'
 import type { State } from '#state'
+import {
+  type Datacenter,
+  type Federation,
+  type FederationOptions,
+  federation,
+} from '../../endpoints/datacenters-fixture.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import { Replicators, type ReplicatorsDependencies } from './replicators.ts'
 
+/** What all parts of such a test work with. */
+export const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
+
+type CopyingParts = Pick<ReplicatorsDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
+  Partial<Pick<ReplicatorsDependencies, 'locator'>>
+
 /** Makes what copies into a datacenter; it begins with start(). */
-export const copiesInto = (
-  state: State,
-  dependencies: Pick<ReplicatorsDependencies, 'clock' | 'random' | 'log' | 'metrics'>,
-): Replicators =>
-  new Replicators('dc1', {
-    ...dependencies,
-    state,
+export const copiesInto = (state: State, parts: CopyingParts, primary = 'dc1'): Replicators =>
+  new Replicators(primary, {
     locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
+    ...parts,
+    state,
     requireFederationStates: () => {},
-    identity: new PrimaryIdentity('dc1', { ...dependencies, state }),
+    identity: new PrimaryIdentity(primary, { ...parts, state }),
   })
+
+/** Access control where the secondary copies tokens, with this one. */
+export const copyingTokens = (replicationToken: string): Partial<AclPort> => ({
+  enabled: true,
+  defaultPolicy: 'deny',
+  replicatesTokens: true,
+  replicationToken: () => replicationToken,
+})
+
+export interface CopyingPair {
+  readonly both: Federation
+  readonly dc1: Datacenter
+  readonly dc2: Datacenter
+  /** Copies the primary into the other one; begins with start(). */
+  readonly copies: Replicators
+  /** What the secondary knows of the primary. */
+  readonly identity: PrimaryIdentity
+  close(): Promise<void>
+}
+
+/** Makes dc1 and dc2, of which one copies the other. */
+export async function copyingPair(
+  options: FederationOptions = {},
+  primary: 'dc1' | 'dc2' = 'dc1',
+): Promise<CopyingPair> {
+  const both = await federation(primary === 'dc1' ? ['dc1', 'dc2'] : ['dc2', 'dc1'], options)
+  const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
+  const { state } = primary === 'dc1' ? dc2 : dc1
+  const copies = copiesInto(state, dependencies, primary)
+  return {
+    ...{ both, dc1, dc2, copies },
+    identity: new PrimaryIdentity(primary, { ...dependencies, state }),
+    async close() {
+      copies.stop()
+      await both.close()
+    },
+  }
+}

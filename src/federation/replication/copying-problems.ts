@@ -3,7 +3,7 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import { amountOf, ownData } from '#endpoints'
+import { amountOf, ownData, wasCopied } from '#endpoints'
 import type { State } from '#state'
 import {
   type DiagnosisContext,
@@ -11,6 +11,7 @@ import {
   diagnoseOwnData,
   diagnoseReplaced,
   diagnoseUnreadable,
+  hasBegunAnew,
 } from '../status/problem-texts.ts'
 import type { FederationProblem, ReplicationTypeStatus } from '../status/status.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
@@ -61,8 +62,11 @@ export class CopyingProblems {
   inShort(): string | undefined {
     const { primaryDatacenter } = this.#options
     const { stranger } = this.#dependencies.identity
-    if (stranger?.ClusterID === '') return `primary "${primaryDatacenter}" not copied yet, for what was made here`
-    if (stranger) return `primary "${primaryDatacenter}" replaced by another cluster, seen ${stranger.OfferedAt}`
+    if (stranger && !wasCopied(stranger)) return `primary "${primaryDatacenter}" not copied yet, for what was made here`
+    if (stranger) {
+      const by = hasBegunAnew(stranger) ? 'one with other data' : 'another cluster'
+      return `primary "${primaryDatacenter}" replaced by ${by}, seen ${stranger.OfferedAt}`
+    }
     const failing = Object.keys(this.#failing())
     if (failing.length === 0) return undefined
     return `primary "${primaryDatacenter}" answers, but is not copied: ${failing.join(', ')}`
@@ -84,7 +88,7 @@ export class CopyingProblems {
 
   /** Why nothing is copied until somebody decides. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
-    if (stranger.ClusterID !== '') return diagnoseReplaced(stranger, this.#options)
+    if (wasCopied(stranger)) return diagnoseReplaced(stranger, this.#options)
     return diagnoseOwnData(stranger, amountOf(this.#dependencies.state.read(ownData).value), this.#options)
   }
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { ANONYMOUS_ACCESSOR } from '#acl'
+import { ANONYMOUS_ACCESSOR, GLOBAL_MANAGEMENT_ID } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLToken, ACLTokenDeleteRequest, FollowPrimaryRequest } from '#codec'
 import { acl, followPrimary, seedAcls } from '#endpoints'
@@ -20,6 +20,8 @@ const CLUSTER = '22222222-2222-2222-2222-222222222222'
 const KNOWN = 'aaaaaaaa-0000-4000-8000-000000000001'
 const GONE = 'aaaaaaaa-0000-4000-8000-000000000002'
 const LOCAL = 'aaaaaaaa-0000-4000-8000-000000000003'
+/** A token of the secondary alone that may decide. */
+const OPERATOR = 'aaaaaaaa-0000-4000-8000-000000000004'
 const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
 let all: Federation
@@ -68,8 +70,10 @@ test('they stay good while the primary has not been reached, and until somebody 
 })
 
 test('then only those are good that the primary has, and local ones', async () => {
-  const decision = FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token: MANAGEMENT })
-  await dc2.endpoints.call(followPrimary, decision)
+  const Policies = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
+  await put(dc2, { AccessorID: OPERATOR, Local: true, Policies })
+  await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token: OPERATOR }))
+  await dc2.state.write((tx) => tx.deleteAclToken(OPERATOR))
   await eventually('the others are gone', () => {
     assert.deepEqual(tokensHere().sort(), [ANONYMOUS_ACCESSOR, LOCAL].sort())
   })

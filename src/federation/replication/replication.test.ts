@@ -160,7 +160,6 @@ test('a replicator changes nothing for a primary that is not the one it copies',
   fixture.confirm = () => Promise.reject(new Error('it is another cluster'))
   fixture.clock.advance(ROUND_INTERVAL_MS)
   await fixture.answer(() => ({ index: 2, items: [] }))
-  await fixture.answer(() => ({ index: 2, items: [] }))
   assert.deepEqual(fixture.copy, ['a', 'b'])
   assert.equal(fixture.replicator.status.lastError, 'it is another cluster')
   fixture.confirm = async () => {}

@@ -2,8 +2,8 @@
  * Replication: one loop by which a secondary copies each type of record from its primary.
  *
  * A round asks for the primary's list (blocking until it changes), compares it with ours, confirms the primary's identity, then
- * deletes and writes. After an error the next round compares everything. Records that cannot be read or written are reported, and
- * their old copies stay.
+ * deletes and writes. After an error the next round confirms that first, and compares everything. Records that cannot be read or
+ * written are reported, and their old copies stay.
  *
  * Copies never go back to older data. A full comparison needs a list that the primary's store has confirmed, since a server that
  * is cut off from its store shows old data. And nothing is written once another server of this datacenter has begun to copy
@@ -47,6 +47,7 @@ export interface Copied {
   readonly ModifyIndex: number
 }
 
+/** What the primary has of one type, and as of when. */
 export interface Listed<T> {
   readonly index: number
   readonly items: readonly T[]
@@ -124,6 +125,7 @@ export interface ReplicatorDependencies {
   readonly onRound: (error?: unknown) => void
 }
 
+/** Copies one type of record, round after round. */
 export class Replicator<T extends Copied> {
   readonly #type: ReplicatedType<T>
   readonly #dependencies: ReplicatorDependencies
@@ -132,6 +134,8 @@ export class Replicator<T extends Copied> {
   readonly #pause: Pause
   /** Those who wait for the next round, to be told whether it worked. */
   #waiting: ((worked: boolean) => void)[] = []
+  /** The primary has said who it is since it last failed to answer: after that, lists may be of an empty server. */
+  #isConfirmed = false
   /** The current round only waits for a change in the primary, so it may be aborted. */
   #isIdle = false
   /** Maps the keys of records that could not be written here to the reason, until they are written or gone. */
@@ -229,6 +233,7 @@ export class Replicator<T extends Copied> {
           this.#waiting.unshift(...waiting)
           continue
         }
+        this.#isConfirmed = false
         this.#failed(error)
         this.#tellWaiting([...waiting, ...this.#waiting.splice(0)], false)
         log[failure.failed()]('replication failed', { type: this.#type.name, error: messageOf(error) })
@@ -252,13 +257,19 @@ export class Replicator<T extends Copied> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
+    // Before the list, too: the data of an empty server may be restored between its answers.
+    if (!this.#isConfirmed) await round.confirmPrimary()
+    this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {
       ...round,
       onUnreadable: (record, error) => unreadable.set(type.keyOf(record), messageOf(error)),
     })
     if (index <= lastIndex && !isCurrent) throw federationError('PRIMARY_SERVER_BEHIND', {})
     // The server is behind others, or the store was restored: the store itself has to say which.
-    if (index < lastIndex) return this.#round(0, signal)
+    if (index < lastIndex) {
+      this.#isConfirmed = false
+      return this.#round(0, signal)
+    }
     await type.untilWritten?.(signal)
     const { deletions, upserts } = type.compare(type.local(), items, lastIndex)
     // An unreadable record still exists in the primary; without a readable key it may be any of ours.

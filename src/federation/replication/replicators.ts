@@ -142,7 +142,6 @@ export class Replicators {
       const { value, watch } = this.#dependencies.state.read((tx) => tx.followedPrimary()?.Offered)
       // A list that was read before the decision lacks what was kept in the primary for it.
       if (value === '' && offered) this.again()
-      else if (value === '') this.wake()
       offered = value
       cancel = watch.onFire(follow)
     }

@@ -3,8 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FollowedPrimary } from '#codec'
 import type { MismatchEvent, MismatchKind } from '#gossip'
-import { type DiagnosisContext, diagnoseDial, diagnoseMismatch, diagnoseNotCopied } from './problem-texts.ts'
+import {
+  type DiagnosisContext,
+  diagnoseDial,
+  diagnoseMismatch,
+  diagnoseNotCopied,
+  diagnoseReplaced,
+} from './problem-texts.ts'
 
 const SECONDARY: DiagnosisContext = { datacenter: 'dc2', primaryDatacenter: 'dc1', domain: 'consul' }
 
@@ -80,4 +87,13 @@ test('diagnoseNotCopied() says each reason once, and that the replication token 
   assert.match(Message, /"dc1".*"dc2": acl-policies, acl-roles: ACL not found; config-entries: EOF$/)
   assert.match(Hint, /hanse acl set-agent-token replication TOKEN/)
   assert.doesNotMatch(diagnoseNotCopied({ 'config-entries': 'EOF' }, SECONDARY).Hint, /token/)
+})
+
+test('diagnoseReplaced() names the cluster that was copied, where it had an ID and is another one', () => {
+  const copied = (ClusterID: string) =>
+    diagnoseReplaced(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
+  assert.match(copied('a'), /it is cluster "b"; datacenter "dc2" copied cluster "a"/)
+  for (const id of ['b', '']) {
+    assert.match(copied(id), /it is cluster "b" with data that began anew; datacenter "dc2" copied those before/)
+  }
 })

@@ -6,7 +6,7 @@
 import type { FollowedPrimary } from '#codec'
 import type { MismatchEvent } from '#gossip'
 import { netError } from '#net'
-import { LOSING_TOKENS } from '../errors.ts'
+import { AS_OPERATOR, LOSING_TOKENS } from '../errors.ts'
 import type { FederationProblem } from './status.ts'
 
 /** The settings of this server that the advice names. */
@@ -104,15 +104,24 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
   }
 }
 
-/** The primary is not the cluster that was copied. */
+/** Whether a primary that is not the one that was copied differs only by its data. One without an authority has no cluster ID. */
+export function hasBegunAnew({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
+  return ClusterID === '' || ClusterID === Offered
+}
+
+/** The primary is not the one that was copied. */
 export function diagnoseReplaced(
-  { ClusterID, Offered, OfferedAt }: FollowedPrimary,
+  stranger: FollowedPrimary,
   { datacenter, primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
+  const { ClusterID, Offered, OfferedAt } = stranger
+  const [now, before] = hasBegunAnew(stranger)
+    ? [' with data that began anew', 'those before']
+    : ['', `cluster "${ClusterID}"`]
   return {
     Code: 'PRIMARY_REPLACED',
-    Message: `Primary datacenter "${primaryDatacenter}": since ${OfferedAt} it is cluster "${Offered}"; datacenter "${datacenter}" copied cluster "${ClusterID}", keeps what it has, and copies nothing more`,
-    Hint: `restore the primary from its snapshot; or, to take the new one, whose data replace those here, while ${LOSING_TOKENS}: hanse federation follow-primary ${Offered}`,
+    Message: `Primary datacenter "${primaryDatacenter}": since ${OfferedAt} it is cluster "${Offered}"${now}; datacenter "${datacenter}" copied ${before}, keeps what it has, and copies nothing more`,
+    Hint: `restore the primary from its snapshot; or, to take the new one, whose data replace those here, while ${LOSING_TOKENS}: hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
   }
 }
 
@@ -125,7 +134,7 @@ export function diagnoseOwnData(
   return {
     Code: 'OWN_DATA',
     Message: `Primary datacenter "${primaryDatacenter}" is not copied yet: that would delete what datacenter "${datacenter}" has made by itself: ${amount}`,
-    Hint: `to keep it, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to let it go, while ${LOSING_TOKENS}: hanse federation follow-primary ${Offered}`,
+    Hint: `to keep it, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to let it go, while ${LOSING_TOKENS}: hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
   }
 }
 

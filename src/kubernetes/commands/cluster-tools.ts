@@ -42,10 +42,15 @@ export class ClusterTools {
     return this.context ?? 'the current context'
   }
 
+  /** The flags of kubectl for this cluster and namespace, also for a command that somebody is to type. */
+  get flags(): readonly string[] {
+    const context = this.context === undefined ? [] : ['--context', this.context]
+    return [...context, '--namespace', this.namespace]
+  }
+
   /** The output of kubectl in the namespace. @throws TOOL_FAILED, TOOL_MISSING */
   kubectl(args: readonly string[], options?: RunOptions): Promise<string> {
-    const context = this.context === undefined ? [] : ['--context', this.context]
-    return this.#run('kubectl', [...context, '--namespace', this.namespace, ...args], options)
+    return this.#run('kubectl', [...this.flags, ...args], options)
   }
 
   /** The output of helm in the namespace. @throws TOOL_FAILED, TOOL_MISSING */

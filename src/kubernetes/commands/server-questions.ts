@@ -8,6 +8,8 @@ import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 
 const ANSWER_MS = 30_000
+/** Where a server has a token that opens it when all others fail. */
+const RECOVERY_TOKEN = '/consul/data/recovery.token'
 
 /** An installation, and one of its servers that is ready. */
 export interface AskedServer {
@@ -37,6 +39,12 @@ export async function askServer(
   const words = ['exec', '--stdin', server.metadata.name, '--container', 'consul', '--', 'sh', '-c', script]
   const answer = await tools.kubectl(words, { input: token, timeoutMs: ANSWER_MS })
   if (answer.startsWith('{')) return answer
+  // The token is that of another primary than the one that was copied.
+  if (/is not the one that this datacenter copies/.test(answer)) {
+    const exec = `kubectl ${tools.flags.join(' ')} exec ${server.metadata.name} --container consul`
+    const hint = `see what it is, and decide: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`
+    return { level: 'problem', what: 'federation', text: answer.trim(), hint }
+  }
   // A server that has not copied access control yet does not know the token.
   if (!/ACL not found/.test(answer)) return { level: 'problem', what: 'federation', text: answer.trim() }
   return unusableToken(settings, key, `the servers do not know the token in Secret "${key.secretName}"`)

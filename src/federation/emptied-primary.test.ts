@@ -1,0 +1,334 @@
+/**
+ * A primary whose settings name its cluster loses its data, and begins anew under the same cluster ID: a secondary keeps its copies until
+ * the data are back, or somebody decides. Primaries that do not say where their data began are followed as before.
+ */
+import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
+import { afterEach, beforeEach, test } from 'node:test'
+import { ManualClock } from '#base'
+import {
+  CARoot,
+  createCertificateAuthority,
+  DataSet,
+  FollowedPrimary,
+  FollowPrimaryRequest,
+  ServiceDefaults,
+} from '#codec'
+import { configEntry, federationState, followPrimary } from '#endpoints'
+import { StoredAuthority, StoredRoots } from '#state'
+import type { Content } from '#store'
+import { eventually } from '../../test/support/eventually.ts'
+import { type CopyingPair, copiesInto, copyingPair, dependencies } from './replication/copies-fixture.ts'
+
+const CLUSTER = '11111111-1111-1111-1111-111111111111'
+
+let both: CopyingPair['both']
+let dc1: CopyingPair['dc1']
+let dc2: CopyingPair['dc2']
+let copies: CopyingPair['copies']
+let identity: CopyingPair['identity']
+let close: CopyingPair['close']
+
+beforeEach(async () => {
+  ;({ both, dc1, dc2, copies, identity, close } = await copyingPair())
+})
+afterEach(() => close())
+
+const made = new Map<string, { readonly root: CARoot; readonly authority: StoredAuthority }>()
+/** The certificate authority that a test calls by this name. */
+function authorityOf(name: string) {
+  const known = made.get(name)
+  if (known !== undefined) return known
+  const { certPem, keyPem } = createCertificateAuthority()
+  const ID = new X509Certificate(certPem).fingerprint.toLowerCase()
+  const authority = {
+    root: CARoot.of({ ID, Active: true, RootCert: certPem }),
+    authority: StoredAuthority.of({ RootID: ID, CertPEM: certPem, KeyPEM: keyPem }),
+  }
+  made.set(name, authority)
+  return authority
+}
+
+/** A server begins with no data but a certificate authority. Without an ID, it is of a release that has no data sets. */
+const begin = (dataSet: string, root: string) =>
+  dc1.state.write((tx) => {
+    for (const entry of tx.configEntries.all()) tx.deleteConfigEntry(entry.Kind, 'Name' in entry ? entry.Name : '')
+    tx.putDataSet(DataSet.of({ ID: dataSet }))
+    tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf(root).root] }))
+    tx.putCaAuthority(authorityOf(root).authority)
+  })
+const write = (Name: string) =>
+  dc1.state.write((tx) => void tx.putConfigEntry(ServiceDefaults.of({ Name, Protocol: 'http' })))
+const held = () => dc2.state.read((tx) => tx.configEntries.ofKind('service-defaults').map(({ Name }) => Name)).value
+const holds = (...names: string[]) => eventually(`it holds ${names}`, () => assert.deepEqual(held(), names))
+const followed = () => dc2.state.read((tx) => tx.followedPrimary()).value
+const isRefused = () =>
+  eventually('it is refused', () => {
+    const { lastError = '', failingSinceWallMs } = copies.status['config-entries'] ?? {}
+    assert.match(lastError, /data that began anew, and what is here is of those before$/)
+    assert.notEqual(failingSinceWallMs, undefined)
+  })
+/** The secondary has the roots of the primary, as its certificate authority takes care. */
+const trust = (root: string) =>
+  dc2.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf(root).root] })))
+
+async function dump(): Promise<{ readonly records: readonly Content[]; readonly index: number }> {
+  const records: Content[] = []
+  const { index } = await dc1.state.dump((some) => void records.push(...some))
+  return { records, index }
+}
+const withoutDataSet = (records: readonly Content[]) => records.filter(({ key }) => !key.startsWith('data-set/'))
+const restore = ({ records, index }: Awaited<ReturnType<typeof dump>>) =>
+  dc1.state.restore(
+    (async function* () {
+      yield records
+    })(),
+    index,
+  )
+
+test('copies stay while the primary has begun anew, and copying goes on once its snapshot is restored', async () => {
+  await begin('first', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  const snapshot = await dump()
+
+  await begin('second', 'new')
+  await isRefused()
+  assert.deepEqual(held(), ['web'])
+  assert.equal(followed()?.Offered, CLUSTER)
+
+  await restore(snapshot)
+  await write('since')
+  copies.wake()
+  await holds('since', 'web')
+  assert.equal(followed()?.Offered, '')
+
+  // What it has got from one snapshot is in the next one, too.
+  const next = await dump()
+  await begin('third', 'other')
+  await isRefused()
+  await restore(next)
+  await write('then')
+  copies.wake()
+  await holds('since', 'then', 'web')
+})
+
+test('the empty primary is followed once somebody has decided, and no other one that comes after it', async () => {
+  await begin('first', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  await begin('second', 'new')
+  await isRefused()
+  await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER }))
+  await holds()
+  await write('new')
+  await holds('new')
+  await begin('third', 'other')
+  await isRefused()
+  assert.deepEqual(held(), ['new'])
+
+  // It loses them once more, while it gets what is here.
+  const handle = dc1.endpoints.handle.bind(dc1.endpoints)
+  dc1.endpoints.handle = async (method, ...rest) => {
+    const fourth = { ...followed(), OfferedDataOrigin: 'fourth' }
+    if (method === configEntry.apply.name)
+      await dc2.state.write((tx) => tx.putFollowedPrimary(FollowedPrimary.of(fourth)))
+    return handle(method, ...rest)
+  }
+  const decided = dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Keep: true }))
+  await assert.rejects(decided, { code: 'PRIMARY_CHANGED' })
+  assert.equal(followed()?.Offered, CLUSTER)
+})
+
+test('a primary is followed through an upgrade to a release that says where its data began, and back', async () => {
+  await begin('', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  await trust('old')
+  const say = (ID: string) => dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID })))
+  await say('first')
+  await write('upgraded')
+  await holds('upgraded', 'web')
+  assert.equal(followed()?.DataOrigin, 'first')
+  await say('')
+  await write('back')
+  await holds('back', 'upgraded', 'web')
+
+  // Its root is changed there, and is not here yet when somebody asks.
+  const rotated = [{ ...authorityOf('old').root, Active: false }, authorityOf('next').root]
+  await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: rotated })))
+  await identity.confirm(dc2.endpoints, new AbortController().signal)
+
+  await begin('', 'new')
+  await isRefused()
+  assert.deepEqual(held(), ['back', 'upgraded', 'web'], 'it began anew while it was of the earlier release')
+
+  // Its snapshot was restored into another data set, as is the way back to an earlier release.
+  await begin('second', 'old')
+  await write('again')
+  copies.wake()
+  await holds('again')
+  assert.equal(followed()?.DataOrigin, 'second')
+})
+
+test('what fails is not tried without a pause while servers of two releases answer in the primary', async () => {
+  await begin('first', 'old')
+  await trust('old')
+  const patient = copiesInto(dc2.state, { ...dependencies, clock: new ManualClock() })
+  const types = ['config-entries', 'federation-state']
+  for (const method of [configEntry.listAll.name, federationState.list.name]) both.failing.set(method, 'not now')
+  patient.start(dc2.endpoints)
+  await eventually('both fail', () => {
+    for (const type of types) assert.match(patient.status[type]?.lastError ?? '', /not now/)
+  })
+  const asked = dc2.sent.length
+  for (const dataSet of ['', 'first']) {
+    await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: dataSet })))
+    await identity.confirm(dc2.endpoints, new AbortController().signal)
+  }
+  patient.stop()
+  assert.equal(dc2.sent.length, asked + 2)
+})
+
+test('a snapshot of a release that had no data sets is of the same primary, on whichever server', async () => {
+  await begin('first', 'old')
+  await write('web')
+  const { records, index } = await dump()
+  copies.start(dc2.endpoints)
+  await holds('web')
+  await trust('old')
+  await begin('second', 'new')
+  await isRefused()
+  await restore({ records: withoutDataSet(records), index })
+  await write('since')
+  copies.wake()
+  await holds('since', 'web')
+})
+
+test('a snapshot with the roots of the primary, which everybody may read, does not pass for its data without their key', async () => {
+  await begin('first', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  await trust('old')
+  // Whoever has the first token of the empty server can restore anything there.
+  const { root } = authorityOf('old')
+  const { authority } = authorityOf('other')
+  for (const Roots of [[root], [authorityOf('other').root, { ...root, Active: false }]]) {
+    await begin('second', 'new')
+    await dc1.state.write((tx) => {
+      tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots }))
+      tx.putCaAuthority(authority)
+    })
+    const { records, index } = await dump()
+    await restore({ records: withoutDataSet(records), index })
+    await isRefused()
+    copies.wake()
+    await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
+  }
+  assert.deepEqual(held(), ['web'])
+})
+
+test('once it has got a snapshot that does not say where its data began, a primary that begins anew is another one all the same', async () => {
+  await begin('', 'old')
+  await write('web')
+  const { records, index } = await dump()
+  await begin('second', 'new')
+  await restore({ records: withoutDataSet(records), index })
+  copies.start(dc2.endpoints)
+  await holds('web')
+  await trust('old')
+  await write('since')
+  await holds('since', 'web')
+  // Settings can give it the root of before, too.
+  await begin('third', 'old')
+  await isRefused()
+  assert.deepEqual(held(), ['since', 'web'])
+})
+
+test('whichever snapshot a primary gets, it is followed', async () => {
+  await begin('first', 'old')
+  await write('web')
+  const ofAnother = await dump()
+  await begin('second', 'new')
+  await write('new')
+  const own = await dump()
+  copies.start(dc2.endpoints)
+  await holds('new')
+  await restore(ofAnother)
+  await holds('web')
+  await restore(own)
+  await holds('new')
+})
+
+test('copies stay while a primary without an authority has begun anew, until its data are back', async () => {
+  const beginAnew = (ID: string) =>
+    dc1.state.write((tx) => {
+      tx.deleteConfigEntry('service-defaults', 'web')
+      tx.putDataSet(DataSet.of({ ID }))
+    })
+  await beginAnew('first')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  const snapshot = await dump()
+
+  await beginAnew('second')
+  await isRefused()
+  await begin('second', 'new')
+  await eventually('it can be decided', () => assert.equal(followed()?.Offered, CLUSTER))
+  assert.deepEqual(held(), ['web'])
+
+  await restore(snapshot)
+  await write('since')
+  copies.wake()
+  await holds('since', 'web')
+  assert.equal(followed()?.Offered, '')
+})
+
+test('a secondary that becomes the primary has other data, and is followed', async () => {
+  const former = { Datacenter: 'dc0', ClusterID: CLUSTER, DataOrigin: 'former', EndIsNoted: true }
+  await dc2.state.write((tx) => void tx.putFollowedPrimary(FollowedPrimary.of(former)))
+  await begin('first', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  assert.deepEqual([followed()?.Datacenter, followed()?.DataOrigin], ['dc1', 'first'])
+})
+
+test('what an empty primary listed deletes nothing, though its snapshot is restored a moment later', async () => {
+  await begin('first', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  copies.stop()
+  const snapshot = await dump()
+  await begin('second', 'new')
+  const handle = dc1.endpoints.handle.bind(dc1.endpoints)
+  let restored: Promise<unknown> | undefined
+  const comeBack = () => {
+    restored ??= restore(snapshot).then(() => write('since'))
+    return restored
+  }
+  dc1.endpoints.handle = async (method, ...rest) => {
+    const answer = await handle(method, ...rest)
+    if (method === configEntry.listAll.name) await comeBack()
+    return answer
+  }
+  let wasAway = false
+  const watch = () => {
+    const { value, watch: next } = dc2.state.read((tx) => tx.configEntries.all().length)
+    wasAway ||= value === 0
+    next.onFire(watch)
+  }
+  watch()
+  copies.start(dc2.endpoints)
+  await eventually('it has answered', () => assert.ok(restored !== undefined || followed()?.Offered === CLUSTER))
+  await comeBack()
+  copies.wake()
+  await holds('since', 'web')
+  assert.ok(!wasAway)
+})

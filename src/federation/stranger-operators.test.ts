@@ -1,0 +1,190 @@
+/**
+ * A primary has lost its data, and somebody else has its first token, or an old one: that gives them no rights in a secondary, and no
+ * say in whom it follows. What the secondary knows goes on, and its own operators decide.
+ */
+import assert from 'node:assert/strict'
+import { afterEach, beforeEach, describe, test } from 'node:test'
+import { GLOBAL_MANAGEMENT_ID } from '#acl'
+import {
+  ACLPolicy,
+  ACLToken,
+  ACLTokenGetRequest,
+  ACLTokenResponse,
+  CARoot,
+  DataSet,
+  decode,
+  encode,
+  FollowPrimaryRequest,
+  ServiceDefaults,
+} from '#codec'
+import { type AclPort, acl, followPrimary, seedAcls } from '#endpoints'
+import { StoredRoots, type WriteTx } from '#state'
+import type { Content } from '#store'
+import { eventually } from '../../test/support/eventually.ts'
+import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+
+const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
+const CLUSTER = '11111111-1111-1111-1111-111111111111'
+const [REPLICATION, OPERATOR, SERVICE, POLICY] = [id(1), id(2), id(3), id(4)]
+/** Of who comes first to the empty primary. */
+const STRANGER = id(9)
+const MANAGEMENT = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
+
+let pair: CopyingPair
+afterEach(() => pair.close())
+
+const put = (tx: WriteTx, ID: string, Policies: ACLToken['Policies'], Local = false) =>
+  tx.putAclToken(ACLToken.of({ AccessorID: ID, SecretID: ID, Policies, Local }))
+const rightsOf = async (token: string) => (await pair.dc2.endpoints.rightsOf(token)).allows
+const isNobody = (token: string, message?: RegExp) =>
+  assert.rejects(async () => rightsOf(token), { code: 'ACL_NOT_FOUND', ...(message && { message }) })
+const follow = (Token: string, more: Partial<FollowPrimaryRequest> = {}) =>
+  pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token, ...more }))
+const followed = () => pair.dc2.state.read((tx) => tx.followedPrimary()).value
+const isOffered = () => eventually('the leader has noticed', () => assert.equal(followed()?.Offered, CLUSTER))
+const isTold = async () => {
+  const { sent } = pair.dc2
+  const before = sent.length
+  await isNobody(id(8))
+  return sent.slice(before).map(({ method }) => method)
+}
+
+/** A primary with its data, which the secondary has copied. */
+async function begin(access: Partial<AclPort>): Promise<void> {
+  pair = await copyingPair({ acl: { ...access, tokenTtlMs: 0 } })
+  const { dc1, dc2, copies } = pair
+  await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: '' })
+  await seedAcls(dc2.state, dependencies, { primary: false, initialManagement: '' })
+  await dc1.state.write((tx) => {
+    tx.putDataSet(DataSet.of({ ID: 'first' }))
+    tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [CARoot.of({ ID: 'old' })] }))
+    tx.putAclPolicy(ACLPolicy.of({ ID: POLICY, Name: 'p', Rules: 'key_prefix "" { policy = "read" }' }))
+    put(tx, REPLICATION, MANAGEMENT)
+    put(tx, OPERATOR, MANAGEMENT)
+    put(tx, SERVICE, [{ ID: POLICY, Name: '' }])
+    tx.putConfigEntry(ServiceDefaults.of({ Name: 'web', Protocol: 'http' }))
+  })
+  copies.start(dc2.endpoints)
+  await eventually('all is copied', () => {
+    const all = Object.values(copies.status)
+    assert.ok(all.length > 3 && all.every(({ lastSuccessWallMs }) => lastSuccessWallMs !== undefined))
+  })
+  for (const token of [OPERATOR, SERVICE]) await rightsOf(token)
+}
+
+/** The primary begins with no data, and somebody has its first token. */
+async function loseData(): Promise<void> {
+  await pair.dc1.state.write((tx) => {
+    for (const { AccessorID } of tx.aclTokens.all()) tx.deleteAclToken(AccessorID)
+    tx.deleteAclPolicy(POLICY)
+    tx.deleteConfigEntry('service-defaults', 'web')
+    tx.putDataSet(DataSet.of({ ID: 'second' }))
+    tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [CARoot.of({ ID: 'new' })] }))
+    put(tx, STRANGER, MANAGEMENT)
+    // Whoever has a token of a service can give it more there.
+    put(tx, SERVICE, MANAGEMENT)
+  })
+}
+
+async function dump() {
+  const records: Content[] = []
+  const { index } = await pair.dc1.state.dump((some) => void records.push(...some))
+  return () =>
+    pair.dc1.state.restore(
+      (async function* () {
+        yield records
+      })(),
+      index,
+    )
+}
+
+for (const { kind, access } of [
+  { kind: 'copies tokens', access: copyingTokens(REPLICATION) },
+  { kind: 'asks about tokens', access: { ...copyingTokens(REPLICATION), replicatesTokens: false } },
+]) {
+  describe(`a secondary that ${kind}`, () => {
+    beforeEach(() => begin(access))
+
+    test('knows nobody whom only the new primary knows, from the first moment', async () => {
+      const restore = await dump()
+      await loseData()
+      await isNobody(STRANGER, /^Primary "dc1" is not the one that this datacenter copies/)
+      await isOffered()
+      await isNobody(STRANGER)
+      await isNobody(id(8), /^Primary "dc1" is not the one that this datacenter copies/)
+      await assert.rejects(follow(STRANGER), { code: 'ACL_NOT_FOUND' })
+      assert.ok((await rightsOf(SERVICE)).keyRead('k'), 'what it knows goes on')
+      assert.ok(!(await rightsOf(SERVICE)).operatorWrite(), 'and is no more than before')
+
+      await restore()
+      await pair.dc1.state.write((tx) => void put(tx, id(7), MANAGEMENT))
+      assert.ok((await rightsOf(id(7))).operatorWrite(), 'the primary has its data, and is heard again')
+      await isNobody(STRANGER)
+    })
+
+    test('lets its own operator decide, who names a token of the primary for what is written there', async () => {
+      await loseData()
+      await isOffered()
+      await assert.rejects(follow(OPERATOR, { Keep: true }), {
+        code: 'PRIMARY_REFUSES',
+        message: /-primary-token-file/,
+      })
+      await pair.dc1.state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Name: 'web', Protocol: 'tcp' })))
+      await assert.rejects(follow(OPERATOR, { Keep: true, PrimaryToken: STRANGER }), { code: 'PRIMARY_HAS_OTHERS' })
+      // What is there by now is read for the decision.
+      await assert.rejects(follow(OPERATOR), { code: 'PRIMARY_REFUSES', message: /-primary-token-file/ })
+      await pair.dc1.state.write((tx) => tx.deleteConfigEntry('service-defaults', 'web'))
+      await pair.dc1.state.write((tx) => void tx.deleteAclToken(SERVICE))
+      await follow(OPERATOR, { Keep: true, PrimaryToken: STRANGER })
+      const kept = pair.dc1.state.read((tx) => tx.configEntries.get('service-defaults', 'web')).value
+      assert.ok(kept)
+      await eventually('the new primary is heard', async () => assert.ok((await rightsOf(STRANGER)).operatorWrite()))
+    })
+
+    test('asks the primary once about a token that nobody has', async () => {
+      assert.deepEqual(await isTold(), ['ACL.TokenRead'])
+      await loseData()
+      await isOffered()
+      const asked = (await isTold()).filter((method) => !/List|Roots/.test(method))
+      assert.deepEqual(asked, ['ACL.TokenRead'])
+    })
+  })
+}
+
+for (const { who, saysWhose } of [
+  { who: 'a primary', saysWhose: true },
+  { who: 'one that does not say whose it is', saysWhose: false },
+]) {
+  test(`an answer of ${who} does not count, though it gets its data back right after it`, async () => {
+    await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+    pair.copies.stop()
+    const { dc1 } = pair
+    const restore = await dump()
+    await loseData()
+    const handle = dc1.endpoints.handle.bind(dc1.endpoints)
+    let restored = 0
+    dc1.endpoints.handle = async (method, ...rest) => {
+      const answer = await handle(method, ...rest)
+      if (method !== acl.tokenRead.name) return answer
+      if (restored++ === 0) await restore()
+      if (saysWhose) return answer
+      return encode(ACLTokenResponse, { ...decode(ACLTokenResponse, answer), SourceRoots: null })
+    }
+    await isNobody(STRANGER)
+    assert.ok(restored > 0)
+    assert.ok((await rightsOf(SERVICE)).keyRead('k'))
+    assert.ok((await rightsOf(OPERATOR)).operatorWrite())
+  })
+}
+
+test('client agents are not told that a token has gone, or is good, by a primary that has lost its data', async () => {
+  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  const { endpoints } = pair.dc2
+  const read = (TokenID: string) =>
+    endpoints.call(acl.tokenRead, ACLTokenGetRequest.of({ TokenID, TokenIDType: 'secret', Datacenter: 'dc2' }))
+  assert.equal((await read(SERVICE)).Token?.AccessorID, SERVICE)
+  await loseData()
+  await pair.dc1.state.write((tx) => void tx.deleteAclToken(OPERATOR))
+  for (const token of [SERVICE, OPERATOR, STRANGER]) await assert.rejects(read(token), { code: 'TOKEN_NOT_CHECKED' })
+  await assert.rejects(read(id(8)), { code: 'REMOTE_REFUSED' })
+})

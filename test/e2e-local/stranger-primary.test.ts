@@ -1,0 +1,193 @@
+/**
+ * A primary with access control begins anew with its old settings, which name a token that was deleted long ago. Whoever has that token
+ * is nobody in the secondaries, one that copies tokens and one that does not; their operators decide with what they have themselves.
+ */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import type { Datacenter } from '../support/datacenter.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+import { Page } from '../support/pages.ts'
+
+const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
+/** In the settings of the primary; somebody else has it by now. */
+const OLD = id(1)
+const [REPLICATION, OPERATOR, SERVICE] = [id(2), id(3), id(4)]
+const MANAGEMENT = [{ Name: 'global-management' }]
+
+const bed = new TestBed()
+const acl = { enabled: true, default_policy: 'deny' }
+const settings = { acl: { ...acl, tokens: { initial_management: OLD } } }
+let dc1: Datacenter
+let copying: Datacenter
+let asking: Datacenter
+let primaryGateway: string
+let restore: () => Promise<unknown>
+/** The primary, which has begun anew. */
+let empty: Datacenter
+
+const make = ({ client }: Datacenter, SecretID: string, Policies: object[]) =>
+  client.json('PUT', '/v1/acl/token', { body: { SecretID, Policies } })
+const statusOf = async (where: Datacenter, token: string, path: string) =>
+  (await where.as(token).request('GET', path)).status
+async function copied({ client }: Datacenter): Promise<readonly string[]> {
+  const entries = (await client.json('GET', '/v1/config/service-defaults')) as { Name: string }[]
+  return entries.map(({ Name }) => Name)
+}
+/** Runs a command of an operator, whose tokens are in files. */
+async function hanse({ ports }: Datacenter, ...words: string[]) {
+  return bed.programs.hanse(words, { CONSUL_HTTP_ADDR: `127.0.0.1:${ports.http}` })
+}
+/** Runs a command of a page on the server's machine. @param cluster - the ID that `hanse federation status` shows */
+const asPrinted = (where: Datacenter, command: string, cluster = '') => {
+  const filled = command.replace('/var/lib/hanse', join(bed.root, where.name, 'data')).replace('CLUSTER-ID', cluster)
+  return hanse(where, ...filled.split(' ').slice(1))
+}
+const fileWith = (name: string, secret: string) => {
+  const path = join(bed.root, name)
+  writeFileSync(path, `${secret}\n`, { mode: 0o600 })
+  return path
+}
+
+/** Starts the primary in another directory, without data. */
+async function beginAnew(label: string): Promise<void> {
+  empty = await bed.make({ name: 'dc1', label, ports: dc1.ports, token: OLD, settings })
+  empty.startServer()
+  await empty.ready()
+  empty.startGateway(primaryGateway)
+}
+
+before(async () => {
+  primaryGateway = await bed.address()
+  dc1 = await bed.make({ name: 'dc1', token: OLD, settings })
+  dc1.startServer()
+  await dc1.ready()
+  await make(dc1, REPLICATION, MANAGEMENT)
+  await make(dc1, OPERATOR, MANAGEMENT)
+  await dc1.client.json('PUT', '/v1/acl/policy', { body: { Name: 'keys', Rules: 'key_prefix "" { policy = "read" }' } })
+  await make(dc1, SERVICE, [{ Name: 'keys' }])
+  await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'web', Protocol: 'http' } })
+  const gateway = dc1.startGateway(primaryGateway)
+  const { AccessorID } = (await dc1.client.json('GET', '/v1/acl/token/self')) as { AccessorID: string }
+  const tokens = { replication: REPLICATION }
+  const joining = { primaryGateways: [primaryGateway], token: OPERATOR }
+  copying = await bed.make({
+    name: 'dc2',
+    ...joining,
+    settings: { acl: { ...acl, enable_token_replication: true, tokens } },
+  })
+  asking = await bed.make({ name: 'dc3', ...joining, settings: { acl: { ...acl, tokens } } })
+  for (const each of [copying, asking]) {
+    each.startServer()
+    await each.ready()
+    await eventually('it knows the operator', async () => {
+      assert.equal(await statusOf(each, OPERATOR, '/v1/operator/raft/configuration'), 200)
+    })
+    assert.equal(await statusOf(each, SERVICE, '/v1/kv/none'), 404)
+    await eventually('it copies', async () => assert.deepEqual(await copied(each), ['web']))
+  }
+  await dc1.as(OPERATOR).expect('DELETE', `/v1/acl/token/${AccessorID}`)
+  const { body: snapshot } = await dc1.as(OPERATOR).expect('GET', '/v1/snapshot')
+  restore = () => empty.client.expect('PUT', '/v1/snapshot', { body: snapshot })
+  await gateway.stop()
+  await dc1.server?.stop()
+  await beginAnew('anew')
+})
+after(() => bed.stop())
+
+/** Waits for the problem, and returns the ID that it names. */
+async function offered(where: Datacenter): Promise<string> {
+  let cluster = ''
+  await eventually('it says so', async () => {
+    const problem = (await where.problems()).find(({ Code }) => Code === 'PRIMARY_REPLACED')
+    cluster = /follow-primary (\S+)/.exec(problem?.Hint ?? '')?.[1] ?? ''
+    assert.notEqual(cluster, '')
+  })
+  return cluster
+}
+
+test('who has the first token of the empty primary is nobody in its secondaries, and services go on', async () => {
+  assert.equal(await statusOf(empty, OLD, '/v1/operator/raft/configuration'), 200)
+  for (const each of [copying, asking]) {
+    const cluster = await offered(each)
+    assert.equal(await statusOf(each, OLD, '/v1/operator/raft/configuration'), 403)
+    const token = fileWith('old.token', OLD)
+    const { code, output } = await hanse(each, 'federation', 'follow-primary', '-token-file', token, cluster)
+    assert.equal(code, 1)
+    assert.match(output, /"dc1" is not the one that this datacenter copies .*: ACL not found/)
+    assert.equal(await statusOf(each, SERVICE, '/v1/kv/none'), 404)
+  }
+})
+
+test('once the primary has its data back, nobody has to decide anything', async () => {
+  await restore()
+  const made = id(5)
+  await empty.as(OPERATOR).json('PUT', '/v1/acl/token', { body: { SecretID: made, Policies: MANAGEMENT } })
+  for (const each of [copying, asking]) {
+    assert.equal(await statusOf(each, made, '/v1/operator/raft/configuration'), 200)
+    await eventually('it has noticed', async () => {
+      assert.ok((await each.problems()).every(({ Code }) => Code !== 'PRIMARY_REPLACED'))
+    })
+  }
+})
+
+test('an operator decides with a token of the secondary, or with the recovery token of its server', async () => {
+  await empty.gateway?.stop()
+  await empty.server?.stop()
+  await beginAnew('again')
+  const byOperator = ['federation', 'follow-primary', '-keep', '-token-file', fileWith('operator.token', OPERATOR)]
+  const cluster = await offered(copying)
+  const refused = await hanse(copying, ...byOperator, cluster)
+  assert.match(refused.output, /refuses the token, .*-primary-token-file: .*ACL not found/)
+  const kept = await hanse(copying, ...byOperator, '-primary-token-file', fileWith('old.token', OLD), cluster)
+  assert.deepEqual(kept, { code: 0, output: `The primary of cluster "${cluster}" is copied from now on.\n` })
+
+  const page = new Page('docs/operating/backup.md')
+  while (!page.rest[0]?.text.startsWith('hanse federation')) page.next('sh', '')
+  const [look = '', follow = ''] = page.commands('hanse federation status')
+  await offered(asking)
+  const status = await asPrinted(asking, look)
+  const [, shown = ''] = /follow-primary (\S+)/.exec(status.output) ?? []
+  const followed = await asPrinted(asking, follow, shown)
+  assert.equal(followed.code, 0, followed.output)
+  assert.deepEqual([await copied(empty), await copied(copying)], [['web'], ['web']], 'what was kept')
+  for (const each of [copying, asking]) {
+    await eventually('the new operator is heard', async () => {
+      assert.equal(await statusOf(each, OLD, '/v1/operator/raft/configuration'), 200)
+    })
+  }
+})
+
+test('a datacenter with access control of its own joins by the word of its operator, who has a token of the primary', async () => {
+  const own = id(6)
+  const tokens = { initial_management: own }
+  const alone = await bed.make({ name: 'dc4', primary: 'dc4', token: own, settings: { acl: { ...acl, tokens } } })
+  alone.startServer()
+  await alone.ready()
+  await alone.client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'own', Protocol: 'http' } })
+  await alone.server?.stop()
+  const joined = await bed.make({
+    ...{ name: 'dc4', token: own, ports: alone.ports, primaryGateways: [primaryGateway] },
+    settings: { acl: { ...acl, enable_token_replication: true, tokens: { replication: OLD } } },
+  })
+  joined.startServer()
+  await joined.ready()
+  let cluster = ''
+  await eventually('it asks', async () => {
+    const problem = (await joined.problems()).find(({ Code }) => Code === 'OWN_DATA')
+    cluster = /-keep (\S+);/.exec(problem?.Hint ?? '')?.[1] ?? ''
+    assert.notEqual(cluster, '')
+  })
+  assert.equal(await statusOf(joined, OLD, '/v1/operator/raft/configuration'), 403)
+  const page = new Page('docs/operating/federate.md')
+  while (!page.rest[0]?.text.startsWith('hanse federation follow-primary')) page.next(page.rest[0]?.language ?? '', '')
+  const [follow = ''] = page.commands('hanse federation follow-primary')
+  const kept = await asPrinted(joined, follow.replace('management.token', fileWith('old.token', OLD)), cluster)
+  assert.equal(kept.code, 0, kept.output)
+  assert.ok((await copied(empty)).includes('own'))
+  await eventually('the primary is heard', async () => {
+    assert.equal(await statusOf(joined, OLD, '/v1/operator/raft/configuration'), 200)
+  })
+})
