@@ -69,6 +69,7 @@ function distinct(gateways: readonly Gateway[]): readonly Gateway[] {
   })
 }
 
+/** Knows the mesh gateways of all datacenters, and which of them to try for a server. */
 export class GatewayLocator {
   readonly #options: LocatorOptions
   #states: ReadonlyMap<string, FederationState> = new Map()

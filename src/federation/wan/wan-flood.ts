@@ -51,6 +51,7 @@ export function missingInWan(
   )
 }
 
+/** Keeps the servers of our own datacenter in the WAN pool. */
 export class WanFlood {
   readonly #datacenter: string
   readonly #dependencies: WanFloodDependencies

@@ -9,7 +9,7 @@ import { WanRejoin } from './wan-rejoin.ts'
 
 test('WanRejoin joins each known datacenter until a server of it is in the pool, and none that is not known any more', async () => {
   const clock = new ManualClock()
-  const members: Pick<Member, 'tags'>[] = []
+  let members: readonly Pick<Member, 'tags'>[] = []
   const asked: string[] = []
   const wan = {
     members: () => members,
@@ -29,10 +29,52 @@ test('WanRejoin joins each known datacenter until a server of it is in the pool,
   }
   rejoin.follow(['dc2', 'dc3'])
   assert.deepEqual(await advance(6_000), ['*.dc2', '*.dc3'])
-  members.push({ tags: { dc: 'dc2' } })
+  members = [{ tags: { dc: 'dc2' } }]
   await advance(6_000)
   assert.deepEqual(await advance(10_000), ['*.dc3'])
   rejoin.follow(['dc2'])
   assert.deepEqual(await advance(10_000), [])
+  rejoin.stop()
+})
+
+test('WanRejoin reads a thousand datacenters only when a member of the pool has changed', async () => {
+  const clock = new ManualClock()
+  const names = Array.from({ length: 1_000 }, (_, index) => `dc${index}`)
+  let reads = 0
+  const tags = (dc: string) => ({
+    get tags() {
+      reads++
+      return { dc }
+    },
+  })
+  const members = names.map(tags)
+  const wan = { members: () => members, join: async () => assert.fail('none is missing') }
+  const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
+  for (let change = 0; change < 3; change++) rejoin.follow(names)
+  clock.advance(60_000)
+  await new Promise((resolve) => setImmediate(resolve))
+  assert.equal(reads, names.length)
+  rejoin.stop()
+})
+
+test('WanRejoin leaves a new datacenter to gossip at first, and does not join a thousand at once when it is alone', async () => {
+  const clock = new ManualClock()
+  const asked = new Set<string>()
+  const tags = (dc: string) => ({ tags: { dc } })
+  let members = [tags('dc1'), tags('dc2')]
+  const join = async ([target = '']: readonly string[]) => {
+    asked.add(target)
+    return { joined: 0, errors: ['no gateway'] }
+  }
+  const dependencies = { wan: { members: () => members, join }, clock, random: seededRandom(1), log: silentLogger }
+  const rejoin = new WanRejoin(dependencies)
+  rejoin.follow(['dc2', 'dc3'])
+  clock.advance(4_000)
+  assert.equal(asked.size, 0)
+  clock.advance(2_000)
+  assert.equal(asked.size, 1)
+  members = [tags('dc1')]
+  rejoin.follow(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
+  assert.equal(asked.size, 17)
   rejoin.stop()
 })

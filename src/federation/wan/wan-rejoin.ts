@@ -5,40 +5,86 @@
  * finds a restarted primary whose gateway has another address. So each known datacenter is joined through its stored gateways
  * until one of its servers is in the pool.
  */
-import type { Clock, Logger, Random } from '#base'
+import type { Clock, Logger, Random, Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
 import { WanJoin } from './wan-join.ts'
 
+/** How often it looks whether one is missing. */
+const WATCH_MS = 1_000
+/** Gossip tells of a new datacenter within this time. Without it, a thousand others would all join a new one. */
+const GOSSIP_MS = 5_000
+/** Datacenters that are joined anew in one look: whoever answers first tells of the others. */
+const MAX_AT_A_TIME = 16
+
 export interface WanRejoinDependencies {
+  /** Its list is the same array until a member changes. */
   readonly wan: Pick<GossipPool, 'join'> & { members(): readonly Pick<Member, 'tags'>[] }
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
 }
 
+/** Joins datacenters that are known and missing in the pool. */
 export class WanRejoin {
   readonly #dependencies: WanRejoinDependencies
+  /** Only for those that are missing: a large federation has a thousand others. */
   readonly #joins = new Map<string, WanJoin>()
+  /** Since when each of those is missing that are not joined yet, monotonic. */
+  #missing: ReadonlyMap<string, number> = new Map()
+  readonly #watch: Timer
+  #datacenters: ReadonlySet<string> = new Set()
+  /** The members at the last look, and those that `#there` was made from. */
+  #looked: readonly Pick<Member, 'tags'>[] = []
+  #members: readonly Pick<Member, 'tags'>[] = []
+  #there: ReadonlySet<string | undefined> = new Set()
 
   constructor(dependencies: WanRejoinDependencies) {
     this.#dependencies = dependencies
+    this.#watch = dependencies.clock.every(WATCH_MS, () => {
+      if (this.#missing.size > 0 || dependencies.wan.members() !== this.#looked) this.#look()
+    })
   }
 
   /** Joins these datacenters only. One with a member in the pool, even one that has left, is not tried. */
   follow(datacenters: readonly string[]): void {
+    this.#datacenters = new Set(datacenters)
+    this.#look()
+  }
+
+  #look(): void {
+    this.#looked = this.#dependencies.wan.members()
     for (const [name, join] of this.#joins) {
-      if (datacenters.includes(name)) continue
+      if (this.#datacenters.has(name) && !this.#isThere(name)) continue
       join.stop()
       this.#joins.delete(name)
     }
-    for (const name of datacenters) {
-      if (this.#joins.has(name)) continue
-      const { wan } = this.#dependencies
-      const joined = () => wan.members().some((member) => member.tags.dc === name)
-      const join = new WanJoin(name, { ...this.#dependencies, joined })
-      this.#joins.set(name, join)
-      join.start()
+    const nowMs = this.#dependencies.clock.nowMs()
+    const missing = new Map<string, number>()
+    let left = MAX_AT_A_TIME
+    for (const name of this.#datacenters) {
+      if (this.#joins.has(name) || this.#isThere(name)) continue
+      const sinceMs = this.#missing.get(name) ?? nowMs
+      // Alone in the pool, nobody can tell us.
+      const isDue = this.#there.size <= 1 || nowMs - sinceMs >= GOSSIP_MS
+      if (isDue && left-- > 0) this.#join(name)
+      else missing.set(name, sinceMs)
     }
+    this.#missing = missing
+  }
+
+  #join(name: string): void {
+    const join = new WanJoin(name, { ...this.#dependencies, joined: () => this.#isThere(name) })
+    this.#joins.set(name, join)
+    join.start()
+  }
+
+  #isThere(datacenter: string): boolean {
+    const members = this.#dependencies.wan.members()
+    if (members !== this.#members) {
+      this.#members = members
+      this.#there = new Set(members.map(({ tags }) => tags.dc))
+    }
+    return this.#there.has(datacenter)
   }
 
   /** Tries all that are missing at once: gateways have changed. */
@@ -47,6 +93,8 @@ export class WanRejoin {
   }
 
   stop(): void {
-    this.follow([])
+    this.#watch.cancel()
+    this.#datacenters = new Set()
+    this.#look()
   }
 }
