@@ -73,7 +73,7 @@ function helloComplete(handshake: Buffer): boolean {
   return handshake.length >= HANDSHAKE_HEADER_BYTES + handshake.readUIntBE(1, 3)
 }
 
-/** Takes vectors with a length in front off the bytes; a length beyond the end is invalid. */
+/** Takes numbers, and vectors with a length in front, off the bytes; what goes beyond the end is invalid. */
 class Fields {
   readonly #bytes: Buffer
   #at = 0
@@ -86,35 +86,42 @@ class Fields {
     return this.#at >= this.#bytes.length
   }
 
-  take(bytes: number): Buffer {
-    if (this.#at + bytes > this.#bytes.length) invalid('a field is longer than the hello')
-    this.#at += bytes
-    return this.#bytes.subarray(this.#at - bytes, this.#at)
-  }
-
   number(bytes: 1 | 2): number {
-    return this.take(bytes).readUIntBE(0, bytes)
+    const at = this.#at
+    this.skip(bytes)
+    return bytes === 1 ? (this.#bytes[at] ?? 0) : this.#bytes.readUInt16BE(at)
   }
 
   vector(lengthBytes: 1 | 2): Buffer {
-    return this.take(this.number(lengthBytes))
+    const length = this.number(lengthBytes)
+    this.skip(length)
+    return this.#bytes.subarray(this.#at - length, this.#at)
+  }
+
+  skip(bytes: number): void {
+    if (this.#at + bytes > this.#bytes.length) invalid('a field is longer than the hello')
+    this.#at += bytes
+  }
+
+  skipVector(lengthBytes: 1 | 2): void {
+    this.skip(this.number(lengthBytes))
   }
 }
 
 function readHello(hello: Buffer): ClientHello {
   const fields = new Fields(hello)
-  fields.take(2 + 32)
-  fields.vector(1)
-  fields.vector(2)
-  fields.vector(1)
+  fields.skip(2 + 32)
+  fields.skipVector(1)
+  fields.skipVector(2)
+  fields.skipVector(1)
   let sni: string | undefined
   let alpn: readonly string[] = []
   const extensions = new Fields(fields.empty ? Buffer.alloc(0) : fields.vector(2))
   while (!extensions.empty) {
     const type = extensions.number(2)
-    const content = extensions.vector(2)
-    if (type === TYPE.serverName) sni = readServerName(content)
-    else if (type === TYPE.alpn) alpn = readAlpn(content)
+    if (type === TYPE.serverName) sni = readServerName(extensions.vector(2))
+    else if (type === TYPE.alpn) alpn = readAlpn(extensions.vector(2))
+    else extensions.skipVector(2)
   }
   return { complete: true, sni, alpn }
 }

@@ -72,9 +72,19 @@ interface Where extends Record<string, string> {
  * @throws DIAL_REFUSED, DIAL_TIMEOUT, DIAL_UNREACHABLE, DIAL_EXHAUSTED, DIAL_ABORTED
  */
 export async function dialTcp(options: DialOptions): Promise<Socket> {
+  return beginTcp(options).connected
+}
+
+/**
+ * Begins to connect by TCP. Whoever has the socket gives up by destroying it, which costs less than a signal.
+ *
+ * @returns with `connected`, which settles as dialTcp() does
+ * @throws RangeError, TypeError where no such address can be
+ */
+export function beginTcp(options: DialOptions): { readonly socket: Socket; readonly connected: Promise<Socket> } {
   const where = { address: formatHostPort(options.host, options.port), servername: '' }
   const socket = openTcp(options)
-  return settled(socket, 'connect', 'connection request', where, options, () => socket)
+  return { socket, connected: settled(socket, 'connect', 'connection request', where, options, () => socket) }
 }
 
 /** Connects to a Unix socket. @throws as dialTcp() */
@@ -146,40 +156,39 @@ function settled<S extends Socket, R>(
   result: () => R,
 ): Promise<R> {
   return new Promise((resolve, reject) => {
-    const clean = () => {
+    let isSettled = false
+    const settle = () => {
+      isSettled = true
       timer.cancel()
       signal?.removeEventListener('abort', onAbort)
-      socket.removeListener(event, onReady)
-      socket.removeListener('close', onClose)
-      socket.removeListener('error', onError)
     }
     const fail = (error: unknown) => {
-      clean()
-      // Errors that come after the first have nobody to tell.
-      socket.on('error', () => {})
+      if (isSettled) return
+      settle()
       socket.destroy()
       reject(error)
     }
-    const onReady = () => {
-      try {
-        const value = result()
-        clean()
-        // Until the owner of the connection listens, an error must not bring the process down; 'close' follows anyway.
-        socket.on('error', () => {})
-        resolve(value)
-      } catch (error) {
-        fail(error)
-      }
-    }
-    const onError = (error: Error) => fail(explained(error, step, where, socket))
-    const onClose = () => fail(netError('DIAL_CLOSED', where))
     const onAbort = () => fail(signal?.reason instanceof HanseError ? signal.reason : netError('DIAL_ABORTED', where))
     const timer = clock.after(timeoutMs, () =>
       fail(netError('DIAL_TIMEOUT', { ...where, step, timeoutMs: Math.round(timeoutMs) })),
     )
-    socket.on(event, onReady)
-    socket.on('error', onError)
-    socket.on('close', onClose)
+    socket.once(event, () => {
+      if (isSettled) return
+      try {
+        const value = result()
+        settle()
+        resolve(value)
+      } catch (error) {
+        fail(error)
+      }
+    })
+    // This listener stays: until the owner of the connection has one, an error must not bring the process down.
+    socket.on('error', (error) => {
+      if (!isSettled) fail(explained(error, step, where, socket))
+    })
+    socket.once('close', () => {
+      if (!isSettled) fail(netError('DIAL_CLOSED', where))
+    })
     signal?.addEventListener('abort', onAbort, { once: true })
     if (signal?.aborted) onAbort()
   })

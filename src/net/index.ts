@@ -5,7 +5,7 @@
 export { askByUdp, type UdpQuestion } from './ask-by-udp.ts'
 export { CollectedBytes } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
-export { DIAL_TIMEOUT_MS, type DialOptions, dialSocket, dialTcp, dialTls } from './dial.ts'
+export { beginTcp, DIAL_TIMEOUT_MS, type DialOptions, dialSocket, dialTcp, dialTls } from './dial.ts'
 export { isOwnLimit, netError, UnknownMethodError } from './errors.ts'
 export { GrpcPorts, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'

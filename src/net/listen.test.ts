@@ -18,6 +18,17 @@ class WithoutIpv6 extends Server {
   }
 }
 
+/** As on a system that does not let sockets share a port. */
+class WithoutSharing extends Server {
+  override listen(...args: unknown[]): this {
+    const [options] = args as [ListenOptions]
+    if (options.reusePort !== true) return super.listen(options)
+    const error = Object.assign(new Error('listen ENOTSUP'), { code: 'ENOTSUP' })
+    process.nextTick(() => this.emit('error', error))
+    return this
+  }
+}
+
 for (const [machine, server] of [
   ['with IPv6', new Server()],
   ['without IPv6', new WithoutIpv6()],
@@ -37,4 +48,11 @@ test('listenOn() says "::" where the port is taken, and falls back to nothing', 
   await listenOn(first, { host: '::', port: 0, setting: 'port' })
   const port = listeningAddress(first)?.port ?? 0
   await assert.rejects(listenOn(second, { host: '::', port, setting: 'port' }), /\[::\]:/)
+})
+
+test('listenOn() takes a port alone where the system does not let sockets share it', async (context) => {
+  const server = new WithoutSharing()
+  context.after(() => server.close())
+  await listenOn(server, { host: '127.0.0.1', port: 0, setting: 'port', isShared: true })
+  assert.ok(listeningAddress(server))
 })

@@ -2,7 +2,7 @@
  * Begins to listen, or says which address and which setting stood in the way.
  */
 import { once } from 'node:events'
-import type { Server } from 'node:net'
+import { createServer, type Server } from 'node:net'
 import { codeOf, formatHostPort, messageOf } from '#base'
 import { netError } from './errors.ts'
 
@@ -15,6 +15,8 @@ export interface ListenOptions {
   readonly setting: string
   /** Most connections that wait to be taken; without it the runtime's own limit. */
   readonly backlog?: number
+  /** Whether other sockets of this process may listen there, too, where the system can give each its share of connections. */
+  readonly isShared?: boolean
 }
 
 /** The errors of listening at "::" on a machine without IPv6. */
@@ -27,14 +29,27 @@ const NO_IPV6: ReadonlySet<string | undefined> = new Set(['EAFNOSUPPORT', 'EADDR
  * @throws LISTEN_IN_USE, LISTEN_FAILED
  */
 export async function listenOn(server: Server, options: ListenOptions): Promise<void> {
-  const { host, port, backlog } = options
-  server.listen({ host, port, ...(backlog === undefined ? {} : { backlog }) })
+  const { host, backlog, isShared = false } = options
+  // Another process of this user could share the port: one that has it already is found out by who does not share.
+  const port = isShared ? await freePort(options) : options.port
+  server.listen({ host, port, reusePort: isShared, ...(backlog === undefined ? {} : { backlog }) })
   try {
     await once(server, 'listening')
   } catch (error) {
     if (host === '::' && NO_IPV6.has(codeOf(error))) return await listenOn(server, { ...options, host: '0.0.0.0' })
+    // Not every system lets sockets share a port.
+    if (isShared) return await listenOn(server, { ...options, isShared: false })
     throw listenError(error, options)
   }
+}
+
+/** The port, once it is known that nobody listens there. @throws LISTEN_IN_USE, LISTEN_FAILED */
+async function freePort(options: ListenOptions): Promise<number> {
+  const probe = createServer()
+  await listenOn(probe, { ...options, isShared: false })
+  const port = listeningAddress(probe)?.port ?? options.port
+  await new Promise((resolve) => probe.close(resolve))
+  return port
 }
 
 /** Says why a socket of any kind could not listen. */

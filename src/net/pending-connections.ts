@@ -29,7 +29,8 @@ export interface PendingConnectionsOptions {
 }
 
 interface PendingConnection {
-  readonly socket: Socket
+  /** Undefined once it is known or closed: the garbage collector may come late to what a Set once held, and sockets are heavy. */
+  socket: Socket | undefined
   readonly network: string
   readonly key: string
   readonly timer: Timer
@@ -89,12 +90,15 @@ export class PendingConnections {
   }
 
   #refuse(connection: PendingConnection, reason: PendingConnectionRefusal): void {
+    const { socket } = connection
     this.#forget(connection)
-    this.#options.onRefused(connection.socket, reason)
-    connection.socket.destroy()
+    if (socket === undefined) return
+    this.#options.onRefused(socket, reason)
+    socket.destroy()
   }
 
   #forget(connection: PendingConnection): void {
+    connection.socket = undefined
     connection.timer.cancel()
     this.#places.leave(connection.network, connection)
     if (this.#byEnds.get(connection.key) === connection) this.#byEnds.delete(connection.key)

@@ -61,11 +61,9 @@ export class Relay implements Drainable {
       client.on('close', onClose(upstream))
       upstream.on('close', onClose(client))
     })
-    client.on('data', () => this.#spoke(true))
-    upstream.on('data', () => this.#spoke(false))
     if (first) upstream.write(first)
-    client.pipe(upstream)
-    upstream.pipe(client)
+    this.#copy(client, upstream, true)
+    this.#copy(upstream, client, false)
   }
 
   get quiet(): boolean {
@@ -77,10 +75,35 @@ export class Relay implements Drainable {
     this.#upstream.destroySoon()
   }
 
-  #spoke(asked: boolean): void {
-    this.#asked = asked
-    this.#spokeMs = this.#clock.nowMs()
+  /** Closes both sides, whatever is under way. */
+  cut(): void {
+    this.#client.destroy()
+    this.#upstream.destroy()
   }
+
+  /** Passes on what one side sends, and then its end. Half of what `pipe()` costs, which has to do with streams of any kind. */
+  #copy(from: Socket, to: Socket, asked: boolean): void {
+    from.on('data', (chunk: Buffer) => {
+      this.#asked = asked
+      this.#spokeMs = this.#clock.nowMs()
+      // Mostly the system has taken all of it by now.
+      if (to.writable && !to.write(chunk) && to.writableLength > 0) from.pause()
+    })
+    to.on('drain', () => from.resume())
+    from.on('end', () => {
+      if (to.readableEnded && isWritten(from) && isWritten(to)) {
+        // Closing tells the end as well, and takes one step instead of three.
+        from.destroy()
+        to.destroy()
+      } else to.end()
+    })
+    from.resume()
+  }
+}
+
+/** Whether the system has all that was written. On TLS the end is a message of its own, which is still to be written. */
+function isWritten(socket: Socket): boolean {
+  return socket.writableLength === 0 && !('encrypted' in socket)
 }
 
 /**

@@ -29,7 +29,7 @@ import {
   systemRandom,
 } from '#base'
 import {
-  dialTcp,
+  beginTcp,
   LimitedLog,
   listeningAddress,
   listenOn,
@@ -38,7 +38,8 @@ import {
   parseClientHello,
 } from '#net'
 import { proxyError } from '../errors.ts'
-import { type Drainable, drain, opening, Relay } from '../relay.ts'
+import { drain, Relay } from '../relay.ts'
+import { PassedConnection } from './passed-connection.ts'
 import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
@@ -111,18 +112,19 @@ export class SniGateway {
   readonly #server: Server
   /** The servers for `alsoAt`, each with its address. */
   readonly #others: ReadonlyMap<Server, HostPort>
-  readonly #sockets = new Set<Socket>()
+  readonly #open = new Set<PassedConnection>()
   readonly #pending: PendingConnections
-  readonly #places: FairPlaces<Socket>
-  readonly #drainables = new Set<Drainable>()
+  readonly #places: FairPlaces<PassedConnection>
   /** The beginnings of the ClientHellos of open connections, by which one that comes back here is known. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
-  #clients = 0
   #routes = new Routes(NO_ROUTES)
+  /** Where it listens: needed at each connection, and the system takes longer to tell it than a route to be found. */
+  #address: HostPort
 
   constructor(options: SniGatewayOptions) {
     this.#options = options
+    this.#address = { host: options.host, port: options.port }
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
     this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock)
@@ -149,6 +151,7 @@ export class SniGateway {
       await this.close()
       throw error
     }
+    this.#address = listeningAddress(this.#server) ?? this.#address
     for (const server of this.#servers) {
       server.on('error', (error) => this.#log.warn('accept', 'cannot accept connection', { error: error.message }))
     }
@@ -159,12 +162,12 @@ export class SniGateway {
   }
 
   get address(): HostPort {
-    return listeningAddress(this.#server) ?? { host: this.#options.host, port: this.#options.port }
+    return this.#address
   }
 
-  /** Connections of clients that are open now. */
+  /** Connections that are open now, on either side. */
   get connectionCount(): number {
-    return this.#clients
+    return this.#open.size
   }
 
   /** Counters by route name, for those that were ever used and are still in the table or have connections. */
@@ -188,46 +191,43 @@ export class SniGateway {
   /** Takes no more connections, and resolves when those that are open have ended, or when the time is over. */
   async drain(timeoutMs: number): Promise<void> {
     for (const server of this.#servers) server.close()
-    await drain(() => [...this.#drainables], timeoutMs, this.#clock)
+    await drain(() => [...this.#open], timeoutMs, this.#clock)
   }
 
   /** Stops listening and cuts every connection. */
   async close(): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())))
-    for (const socket of this.#sockets) socket.destroy()
+    for (const connection of this.#open) connection.cut()
     await Promise.all(closed)
   }
 
-  #track(socket: Socket): void {
-    this.#sockets.add(socket)
-    socket.on('close', () => this.#sockets.delete(socket))
-    socket.on('error', () => {})
-  }
-
   async #accept(client: Socket): Promise<void> {
-    this.#track(client)
-    this.#clients++
+    const connection = new PassedConnection(client)
+    this.#open.add(connection)
     this.#pending.add(client)
-    client.on('close', () => this.#clients--)
     try {
-      const peeked = await opening(this.#drainables, this.#peek(client))
+      const peeked = await this.#peek(client)
       if (!peeked) return void client.destroy()
-      if (peeked.sni === undefined) return this.#refuse(client, 'no server name')
-      const route = this.#routes.match(peeked.sni)
-      if (!route) return this.#refuseForNow(client, 'no route', peeked.sni)
-      await this.#pass(client, peeked.bytes, peeked.sni, route)
+      const { bytes, sni } = peeked
+      if (sni === undefined) return this.#refuse(client, 'no server name')
+      const route = this.#routes.match(sni)
+      if (!route) return this.#refuseForNow(client, 'no route', sni)
+      await this.#pass(connection, client, { bytes, sni }, route)
     } catch (error) {
       if (!client.destroyed) this.#refuse(client, 'no client hello', messageOf(error))
+    } finally {
+      this.#open.delete(connection)
+      this.#places.leave(connection.network, connection)
+      connection.forget()
     }
   }
 
   /** The client has answered the server's first flight, which strangers do not do without a certificate of their own. */
-  #wentOn(client: Socket): void {
+  #wentOn(connection: PassedConnection, client: Socket): void {
     this.#pending.known(client)
-    const network = networkOf(client.remoteAddress ?? '')
-    const gone = this.#places.take(network, client)
-    client.once('close', () => this.#places.leave(network, client))
-    if (gone) this.#refuse(gone, 'too many connections')
+    connection.network = networkOf(client.remoteAddress ?? '')
+    const gone = this.#places.take(connection.network, connection)
+    if (gone?.client) this.#refuse(gone.client, 'too many connections')
   }
 
   #refuse(client: Socket, reason: string, detail?: string): void {
@@ -299,25 +299,28 @@ export class SniGateway {
     return made
   }
 
-  async #pass(client: Socket, hello: Buffer, sni: string, route: GatewayRoute): Promise<void> {
+  async #pass(
+    connection: PassedConnection,
+    client: Socket,
+    { bytes, sni }: { readonly bytes: Buffer; readonly sni: string },
+    route: GatewayRoute,
+  ): Promise<void> {
     const counters = this.#countersOf(route)
     const { metrics } = this.#options
     // No two connections begin with the same random bytes: this one has come back here, from gateway to gateway.
-    const beginning = hello.toString('latin1', 0, RANDOM_END)
+    const beginning = bytes.toString('latin1', 0, RANDOM_END)
     if (this.#hellos.has(beginning)) return this.#refuse(client, 'it runs in a circle', sni)
     this.#hellos.add(beginning)
     counters.active++
     try {
-      const upstream = await opening(this.#drainables, this.#connectAny(client, sni, route))
+      const upstream = await this.#connectAny(connection, sni, route)
       if (client.destroyed) return void upstream.destroy()
       counters.connections++
       if (route.datacenter !== undefined) this.traffic.count(route.datacenter, upstream)
       metrics?.count('hanse.gateway.connections', 1, { route: route.name })
-      client.once('data', () => this.#wentOn(client))
-      const relay = new Relay(client, upstream, this.#clock, hello)
-      this.#drainables.add(relay)
-      await relay.closed
-      this.#drainables.delete(relay)
+      client.once('data', () => this.#wentOn(connection, client))
+      connection.relay = new Relay(client, upstream, this.#clock, bytes)
+      await connection.relay.closed
       counters.bytesToUpstream += upstream.bytesWritten
       counters.bytesToClient += upstream.bytesRead
     } catch (error) {
@@ -332,46 +335,32 @@ export class SniGateway {
   }
 
   /** Tries the route's endpoints in random order. */
-  async #connectAny(client: Socket, sni: string, route: GatewayRoute): Promise<Socket> {
+  async #connectAny(connection: PassedConnection, sni: string, route: GatewayRoute): Promise<Socket> {
+    const { attempts, connectTimeoutMs, totalConnectTimeoutMs } = this.#limits
     const others = route.endpoints.filter((endpoint) => !this.#isSelf(endpoint))
-    const endpoints = shuffled(others, this.#options.random ?? systemRandom).slice(0, this.#limits.attempts)
-    const giveUp = new AbortController()
-    const onGone = () => giveUp.abort()
-    const timer = this.#clock.after(this.#limits.totalConnectTimeoutMs, onGone)
-    client.on('close', onGone)
+    const endpoints = shuffled(others, this.#options.random ?? systemRandom).slice(0, attempts)
+    const deadlineMs = this.#clock.nowMs() + totalConnectTimeoutMs
     let reason = route.endpoints.length > 0 ? 'that is this gateway itself' : ''
-    try {
-      for (const endpoint of endpoints) {
-        if (giveUp.signal.aborted) break
-        try {
-          return await this.#connect(endpoint, giveUp.signal)
-        } catch (error) {
-          reason = messageOf(error)
-        }
+    for (const { host, port } of endpoints) {
+      const leftMs = deadlineMs - this.#clock.nowMs()
+      if (connection.client?.destroyed || leftMs <= 0) break
+      const timeoutMs = Math.min(connectTimeoutMs, leftMs)
+      try {
+        const { socket, connected } = beginTcp({ host, port, timeoutMs, clock: this.#clock, allowHalfOpen: true })
+        connection.upstream = socket
+        return await connected
+      } catch (error) {
+        reason = messageOf(error)
+      } finally {
+        connection.upstream = undefined
       }
-    } finally {
-      timer.cancel()
-      client.removeListener('close', onGone)
     }
     const tried = endpointTexts(endpoints.length > 0 ? endpoints : route.endpoints)
     throw proxyError('GATEWAY_NO_ENDPOINT', { sni, tried, reason })
   }
 
-  async #connect({ host, port }: HostPort, signal: AbortSignal): Promise<Socket> {
-    const upstream = await dialTcp({
-      host,
-      port,
-      signal,
-      timeoutMs: this.#limits.connectTimeoutMs,
-      clock: this.#clock,
-      allowHalfOpen: true,
-    })
-    this.#track(upstream)
-    return upstream
-  }
-
   #isSelf({ host, port }: HostPort): boolean {
-    const own = this.address
+    const own = this.#address
     const listening = port === own.port && (host === own.host || (WILDCARD_HOSTS.has(own.host) && isLoopback(host)))
     return listening || (this.#options.ownAddresses ?? []).some((each) => each.host === host && each.port === port)
   }

@@ -12,17 +12,20 @@ export interface Traffic {
 
 /** Traffic by datacenter; there are no more of them than routes lead to. */
 export class TrafficCounters {
-  readonly #open = new Map<string, Set<Socket>>()
+  /** Not the sockets themselves: see PassedConnection. */
+  readonly #open = new Map<string, Set<{ upstream: Socket | undefined }>>()
   readonly #ended = new Map<string, { sent: number; received: number }>()
 
   /** Counts a connection to a datacenter, for as long as it is open and after. */
   count(datacenter: string, upstream: Socket): void {
     const open = this.#open.get(datacenter) ?? new Set()
-    this.#open.set(datacenter, open.add(upstream))
+    const connection: { upstream: Socket | undefined } = { upstream }
+    this.#open.set(datacenter, open.add(connection))
     const ended = this.#ended.get(datacenter) ?? { sent: 0, received: 0 }
     this.#ended.set(datacenter, ended)
     upstream.once('close', () => {
-      open.delete(upstream)
+      open.delete(connection)
+      connection.upstream = undefined
       ended.sent += upstream.bytesWritten
       ended.received += upstream.bytesRead
     })
@@ -36,8 +39,8 @@ export class TrafficCounters {
         datacenter,
         {
           Connections: open.length,
-          BytesSent: open.reduce((sum, { bytesWritten }) => sum + bytesWritten, sent),
-          BytesReceived: open.reduce((sum, { bytesRead }) => sum + bytesRead, received),
+          BytesSent: open.reduce((sum, { upstream }) => sum + (upstream?.bytesWritten ?? 0), sent),
+          BytesReceived: open.reduce((sum, { upstream }) => sum + (upstream?.bytesRead ?? 0), received),
         },
       ]
     })
