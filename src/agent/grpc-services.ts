@@ -1,6 +1,7 @@
 /** What proxies ask at the gRPC ports. */
+import { onFirstUse } from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { DELTA_PATH, dataplaneServices, ResourceEncoder, serveDelta } from '#xds'
+import { DELTA_PATH, loadAnswers } from '#xds'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import type { OwnServices } from './own-services.ts'
@@ -21,20 +22,21 @@ export function startGrpcServices(
   { dns }: Pick<UserServers, 'dns'>,
   started: Started,
 ): () => void {
-  let loading: Promise<ResourceEncoder> | undefined
-  const encoder = () => {
-    loading ??= ResourceEncoder.load()
-    return loading
+  const load = async (): Promise<ReadonlyMap<string, GrpcHandler>> => {
+    const { dataplaneServices, ResourceEncoder, serveDelta } = await loadAnswers()
+    const encoder = onFirstUse(() => ResourceEncoder.load())
+    const delta = { rulesets, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
+    return new Map([
+      ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
+      [DELTA_PATH, (call) => serveDelta(delta, call)],
+    ])
   }
-  const delta = { rulesets, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
-  const methods = new Map<string, GrpcHandler>([
-    ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
-    [DELTA_PATH, (call) => serveDelta(delta, call)],
-  ])
-  const serve = (call: GrpcCall) => {
+  const loaded = onFirstUse(load)
+  async function* serve(call: GrpcCall): AsyncGenerator<Buffer> {
+    const methods = await loaded()
     const method = methods.get(call.path)
     if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknown(call.path, methods))
-    return method(call)
+    yield* method(call)
   }
   // Proxies go elsewhere while all parts still answer.
   started.add(grpc.ports, (ports) => ports.close())

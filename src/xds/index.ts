@@ -4,7 +4,6 @@
 
 export { type Bootstrap, type BootstrapOptions, bootstrapOf, type XdsServer } from './bootstrap/bootstrap.ts'
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
-export { dataplaneServices } from './dataplane/services.ts'
-export { ResourceEncoder } from './delta/encoder.ts'
-export { DELTA_PATH, type DeltaDependencies, serveDelta } from './delta/serve-delta.ts'
+export type { DeltaDependencies } from './delta/serve-delta.ts'
+export { DELTA_PATH, loadAnswers } from './on-demand.ts'
 export { ENVOY_VERSIONS } from './versions.ts'

@@ -70,6 +70,27 @@ test('an intention that denies a caller holds on connections from before', async
   assert.deepEqual(await ask(kept), { status: 403, isKept: true })
 })
 
+test('connections from before a service speaks HTTP end, since nobody looks at their requests', async () => {
+  const { client } = datacenter
+  const { sidecar } = await startService(bed, datacenter, { name: 'shop', program: application })
+  const agent = new Agent({ keepAlive: true, maxSockets: 1, ...(await identityOf(datacenter, 'web')) })
+  agents.push(agent)
+  const ask = async (path: string) => {
+    const asked = request({ host: LOOPBACK, port: sidecar, agent, path }).end()
+    const [answer] = await once(asked, 'response')
+    await once(answer.resume(), 'end')
+    return answer.statusCode
+  }
+  await eventually('the call is answered', async () => assert.equal(await ask('/admin'), 200))
+  await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'shop', Protocol: 'http' } })
+  const Permissions = [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }]
+  await intend('shop', { Name: 'web', Permissions })
+  await eventually('the kept connection is judged', async () => assert.equal(await ask('/admin'), 403), {
+    timeoutMs: 8_000,
+  })
+  assert.equal(await ask('/'), 200)
+})
+
 /** Connects, and keeps what is heard. */
 function dial(port: number, identity: Awaited<ReturnType<typeof identityOf>>) {
   const socket = connect({ host: LOOPBACK, port, ...identity })
@@ -89,10 +110,12 @@ for (const [name, binary] of [
     timeout: 60_000,
   }, async () => {
     const service = binary ? 'old-database' : 'database'
-    const { sidecar } = await startService(bed, datacenter, { name: service, program: database, binary })
+    const { sidecar, envoy } = await startService(bed, datacenter, { name: service, program: database, binary })
     const [web, job] = [await identityOf(datacenter, 'web'), await identityOf(datacenter, 'job')]
     const [ofWeb, ofJob] = [dial(sidecar, web), dial(sidecar, job)]
     await Promise.all([ofWeb.hears(GREETING), ofJob.hears(GREETING)])
+    // People and tools ask this of an Envoy that serves, and there are things that it crashes of when it says them.
+    assert.equal((await envoy.admin.request('GET', '/config_dump?include_eds')).status, 200)
 
     // Who was allowed by default still is.
     await intend(service, { Name: 'web', Action: 'allow' })

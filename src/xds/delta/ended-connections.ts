@@ -28,6 +28,11 @@ export class EndedConnections {
     return this.#now
   }
 
+  /** Whether no connections end, now or next. */
+  get isOver(): boolean {
+    return this.#now.size === 0 && this.#waiting.size === 0
+  }
+
   /**
    * Goes on as far as it may.
    *

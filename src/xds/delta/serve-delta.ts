@@ -11,6 +11,12 @@ import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { NamedProxy, RulesetAnswer, Rulesets } from '#rulesets'
 import type { ConnectedProxies, ProxyPresence } from '../connected-proxies.ts'
 import { newEndpoints, type ToldEndpoints } from '../new-endpoints.ts'
+import {
+  besideEarlier,
+  type EarlierConnections,
+  earlierConnections,
+  startingToBeRead,
+} from '../resources/earlier-connections.ts'
 import { withRulesInRoutes } from '../resources/kept-connections.ts'
 import type { ProxyResources } from '../resources/kinds.ts'
 import {
@@ -29,8 +35,6 @@ import { EndedConnections } from './ended-connections.ts'
 import type { DeltaResponse, EncodedResources, Refusal } from './exchange.ts'
 import { type EnvoyNode, type ReadRequest, readNode, readRequest, responseBytes } from './wire.ts'
 
-/** The method that this is the answer to. */
-export const DELTA_PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources'
 /** The metadata that carries the proxy's token. */
 const TOKEN = 'x-consul-token'
 /** How long one question for a ruleset waits: after it, rights are asked for anew. */
@@ -143,6 +147,8 @@ class Serving {
   #told: EncodedResources | undefined
   readonly #ended = new EndedConnections()
   #endsNext: Timer | undefined
+  /** Connections that end since their service's requests are looked at now. */
+  #earlier: EarlierConnections | undefined
   /** The version of what another server has told this Envoy of open connections; undefined once that is compared. */
   #toldBefore: string | undefined
   /** Tells the same ruleset again, with what takes the place of what Envoy refuses. */
@@ -217,10 +223,23 @@ class Serving {
     const problems: Refusal[] = []
     const onProblem = (problem: Refusal) => void problems.push(problem)
     const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
-    const resources = withIntentionsKept(ruleset, resourcesFor(ruleset, context))
-    if (this.#endpoints) this.#ended.add(servicesLosingCallers(this.#endpoints.ruleset, ruleset))
+    const made = withIntentionsKept(ruleset, resourcesFor(ruleset, context))
+    if (this.#endpoints) this.#endEarlier(this.#endpoints.ruleset, ruleset, encoder)
+    const resources = this.#earlier ? besideEarlier(ruleset, made, this.#earlier) : made
     this.#endpoints = { ruleset, endpoints: resources.endpoints }
     return { told: encoder.encode(resources, this.#told, onProblem), problems }
+  }
+
+  /** Ends the connections that a new ruleset leaves no right to go on as they are. */
+  #endEarlier(before: ProxyRuleset, ruleset: ProxyRuleset, { messages }: ResourceEncoder): void {
+    this.#ended.add(servicesLosingCallers(before, ruleset))
+    const services = startingToBeRead(before, ruleset)
+    if (services.size === 0) return
+    const context = { envoy: this.#envoy, messages, onProblem: () => undefined }
+    const earlier = earlierConnections(services, withIntentionsKept(before, resourcesFor(before, context)))
+    if (!earlier) return
+    this.#earlier = earlier
+    this.#ended.add(earlier.services)
   }
 
   /** What was told before, with other endpoints; undefined where more has changed. */
@@ -258,7 +277,11 @@ class Serving {
     const nextMs = this.#ended.step(nowMs, this.#stream.hasTaken('routes', OPEN_CONNECTIONS))
     this.#endsNext?.cancel()
     this.#endsNext = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.#changed.resolve())
-    if (this.#ended.now === before) return false
+    if (this.#earlier && this.#ended.isOver) {
+      this.#earlier = undefined
+      // All is made anew, without what they needed.
+      this.#endpoints = undefined
+    } else if (this.#ended.now === before) return false
     this.#tellAgain?.()
     return true
   }

@@ -63,9 +63,13 @@ function clustersOf(
 const isAway = ({ Datacenter }: Caller, { SNI }: RulesetTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${Datacenter}.internal.`)
 
+/** Of any number of endpoints, one stays. */
+const ALL_BUT_ONE = 99
+
 /**
  * Leaves out gateways that cannot be reached, first for a second; not those behind which an application fails, unless somebody wants
- * that. Many requests may have to find another gateway at once.
+ * that. A gateway whose service has nobody left looks like one that cannot be reached: without the last one, callers would go on to
+ * fail when the service is back. Many requests may have to find another gateway at once.
  */
 function leavingOut({ outlier_detection: said = {}, circuit_breakers: limits }: Cluster): Partial<Cluster> {
   const [threshold = {}] = limits?.thresholds ?? []
@@ -77,7 +81,7 @@ function leavingOut({ outlier_detection: said = {}, circuit_breakers: limits }: 
         ? said
         : {
             ...{ split_external_local_origin_errors: true, consecutive_local_origin_failure: 2 },
-            ...{ enforcing_consecutive_5xx: 0, max_ejection_percent: 100 },
+            ...{ enforcing_consecutive_5xx: 0, max_ejection_percent: ALL_BUT_ONE },
             ...{ interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
           },
   }

@@ -14,11 +14,14 @@ const RULES = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 /** The same resources, with routes of their own kind where requests are judged. */
 export function withRulesInRoutes(resources: ProxyResources): ProxyResources {
   const routes: RouteConfiguration[] = []
+  /** By the names of routes that are asked for already. */
+  const asked = new Map<string, PerFilter>()
   const listeners = resources.listeners.map((listener) => {
     let position = 0
     const apart = (filter: Filter): Filter => {
       const manager = managerOf(filter)
       const rules = manager && rulesOf(manager)
+      if (manager?.rds?.route_config_name && rules) asked.set(manager.rds.route_config_name, rules)
       if (!manager?.route_config || !rules) return filter
       const { route_config: inside, ...rest } = manager
       const name = `${listener.name}#${position++}`
@@ -27,7 +30,12 @@ export function withRulesInRoutes(resources: ProxyResources): ProxyResources {
     }
     return withChains(listener, (chain) => (chain.filters ? { ...chain, filters: chain.filters.map(apart) } : chain))
   })
-  return routes.length === 0 ? resources : { ...resources, listeners, routes: [...resources.routes, ...routes] }
+  if (routes.length === 0 && asked.size === 0) return resources
+  const judged = resources.routes.map((each) => {
+    const rules = asked.get(each.name ?? '')
+    return rules ? withRules(each, rules) : each
+  })
+  return { ...resources, listeners, routes: [...judged, ...routes] }
 }
 
 type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>

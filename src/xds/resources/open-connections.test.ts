@@ -24,3 +24,19 @@ test('an application whose cluster finds it by itself is asked nothing', () => {
   // Checks would go to the application: nothing says there that they are for Envoy.
   assert.equal(isChecked({ name: 'local_app', type: 'ORIGINAL_DST', lb_policy: 'CLUSTER_PROVIDED' }), false)
 })
+
+test('the port at which Envoy asks itself is none of the application', () => {
+  const portWith = (Ports: readonly object[]) => {
+    const of = { ...ruleset, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } } as unknown as ProxyRuleset
+    const { listeners } = withEndableConnections(of, {
+      secrets: [],
+      clusters: [],
+      endpoints: [],
+      listeners: [],
+      routes: [],
+    })
+    return listeners[0]?.address?.socket_address?.port_value
+  }
+  assert.equal(portWith([]), 20_701)
+  assert.equal(portWith([{ Name: 'admin', Port: 20_701 }]), 20_702)
+})

@@ -3,7 +3,7 @@
  * the caller is.
  *
  * The one thing that makes Envoy close connections at once is a failed health check of the cluster that they lead to. So the clusters behind
- * connections that are judged as a whole are checked by asking this Envoy itself, at a socket of its own, where routes say which
+ * connections that are judged as a whole are checked by asking this Envoy itself, at an address of its own, where routes say which
  * services' connections go on. While a check fails, new connections are made all the same: all instances fail then, and Envoy uses those
  * that it has.
  */
@@ -20,12 +20,14 @@ import { type Message, typed } from '../messages.ts'
 import { httpManager } from './http-manager.ts'
 import { LOCAL_APP, portCluster } from './inbound.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
-import { seconds } from './values.ts'
+import { addressOf, seconds } from './values.ts'
 
 /** The name of the listener, and of its routes. */
 export const OPEN_CONNECTIONS = 'open_connections'
 /** How soon connections end. */
 const CHECK_MS = 500
+/** Where an Envoy asks itself, unless its application listens there. */
+const ASKED_PORT = 20_700
 /** Only an answer counts. Nobody may answer, as while Envoy starts or stops, and connections go on. */
 const NEVER = 1_000_000
 
@@ -59,6 +61,14 @@ export const isGuard = (ruleset: ProxyRuleset): ruleset is Guard =>
 export const endableServices = (ruleset: ProxyRuleset): readonly string[] =>
   isGuard(ruleset) ? judgedOnce(ruleset).map(({ service }) => service) : []
 
+/** The clusters behind connections that are judged as a whole, with the services that these are to. */
+export const judgedClusters = (ruleset: ProxyRuleset): ReadonlyMap<string, string> =>
+  new Map(
+    isGuard(ruleset)
+      ? judgedOnce(ruleset).flatMap(({ service, clusters }) => clusters.map((name) => [name, service] as const))
+      : [],
+  )
+
 /** The services that a caller could connect to before, and cannot now. */
 export function servicesLosingCallers(before: ProxyRuleset, now: ProxyRuleset): readonly string[] {
   if (!isGuard(before) || !isGuard(now)) return []
@@ -73,8 +83,8 @@ export function servicesLosingCallers(before: ProxyRuleset, now: ProxyRuleset): 
 export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyResources): ProxyResources {
   const services = isGuard(ruleset) && ruleset.TrustDomain !== '' ? judgedOnce(ruleset) : []
   if (!isGuard(ruleset) || services.length === 0) return resources
-  const socket = { pipe: { path: socketOf(ruleset) } }
-  const byCluster = new Map(services.flatMap(({ service, clusters }) => clusters.map((name) => [name, service])))
+  const socket = socketOf(ruleset)
+  const byCluster = judgedClusters(ruleset)
   const asking = ({ endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
     ...rest,
     endpoints: endpoints.map(({ lb_endpoints = [], ...locality }) => ({
@@ -100,22 +110,41 @@ export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyRe
       ...(cluster.load_assignment ? { load_assignment: asking(cluster.load_assignment) } : {}),
     }
   })
+  const { listeners, routes } = openingsFor(ruleset)
   return {
     ...resources,
     clusters,
     endpoints: resources.endpoints.map((each) => (checked.has(each.cluster_name ?? '') ? asking(each) : each)),
-    listeners: [...resources.listeners, listenerAt(socket)],
-    routes: [...resources.routes, openConnections(ruleset)],
+    listeners: [...resources.listeners, ...listeners],
+    routes: [...resources.routes, ...routes],
   }
 }
 
+/** Where an Envoy asks itself which connections go on, and the answers. */
+export const openingsFor = (ruleset: ProxyRuleset): Pick<ProxyResources, 'listeners' | 'routes'> =>
+  isGuard(ruleset)
+    ? { listeners: [listenerAt(socketOf(ruleset))], routes: [openConnections(ruleset)] }
+    : { listeners: [], routes: [] }
+
+const socketOf = (ruleset: Guard) => addressOf({ Address: loopbackOf(ruleset), Port: portBeside(ruleset) })
+
 /**
- * A socket without a file, which no other Envoy of the machine has.
- *
- * Source: unix(7), abstract socket addresses.
+ * An address of this machine alone, which no other Envoy on it is likely to have. Not a socket without a port: Envoy crashes when it
+ * describes endpoints that are checked at one (`/config_dump?include_eds`).
  */
-const socketOf = ({ TrustDomain, Datacenter, Node, ProxyID }: Guard): string =>
-  `@hanse-${hash('sha256', JSON.stringify([TrustDomain, Datacenter, Node, ProxyID])).slice(0, 32)}`
+function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: Guard): string {
+  const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([TrustDomain, Datacenter, Node, ProxyID]), 'buffer')
+  // The last byte is neither that of a network nor of a broadcast, nor 127.0.0.1.
+  return `127.${a}.${b}.${2 + (c % 253)}`
+}
+
+function portBeside(ruleset: Guard): number {
+  const ports = ruleset.Kind === 'connect-proxy' ? [ruleset.Public.LocalApp, ...ruleset.Public.Ports] : []
+  const taken = new Set(ports.map(({ Port }) => Port))
+  let port = ASKED_PORT
+  while (taken.has(port)) port++
+  return port
+}
 
 const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener => ({
   name: OPEN_CONNECTIONS,
