@@ -27,7 +27,13 @@ import { ensurePackages } from './packages.mjs'
 import { capture, root } from './processes.mjs'
 
 /** Files that start on their own: the program, its threads and the service that `hanse up` shows. */
-const ENTRIES = ['src/cli/main.ts', 'src/gossip/thread.ts', 'src/store/sqlite-thread.ts', 'src/local/demo-service.ts']
+const ENTRIES = [
+  'src/cli/main.ts',
+  'src/gossip/thread.ts',
+  'src/store/sqlite-thread.ts',
+  'src/api/readers/reader-thread.ts',
+  'src/local/demo-service.ts',
+]
 /** What of the checkout the release has as it is; `docs/` and the tests stay out. */
 const COPIED = ['bin/hanse', 'scripts/node.sh', 'LICENSE', 'README.md']
 const COPIED_FOLDERS = ['charts', 'systemd']
@@ -35,6 +41,11 @@ const COPIED_FOLDERS = ['charts', 'systemd']
 const PROGRAM_FOLDER = 'lib/hanse'
 /** A module names the file of a thread or a process by this; the release has it under the same name as JavaScript. */
 const OWN_FILE = /new URL\('\.\/([a-z0-9-]+)\.ts', import\.meta\.url\)/g
+/**
+ * V8 keeps the text of the program, in two bytes for each character of a file where one byte is not enough for all: 2 MB of
+ * a server. What follows a backslash would mean something else as an escape.
+ */
+const OTHER_CHARACTERS = /(?<!\\)[\u0080-\uffff]/g
 
 /**
  * Writes the release over what a folder has of an earlier one; programs that run from it go on.
@@ -52,7 +63,10 @@ export async function buildRelease(out = join(root, 'dist')) {
     checks: { ineffectiveChunkOptimization: false },
     transform: { define: { 'import.meta.main': 'require.main === module' } },
     treeshake: { moduleSideEffects: [{ test: /\/src\//, sideEffects: false }] },
-    plugins: [{ name: 'own files', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } }],
+    plugins: [
+      { name: 'own files', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } },
+      { name: 'plain characters', generateBundle: (_, files) => Object.values(files).forEach(escapeCharacters) },
+    ],
   })
   const { output } = await bundle.write({
     dir: join(out, PROGRAM_FOLDER),
@@ -102,6 +116,11 @@ export async function buildTarball() {
   } finally {
     rmSync(staging, { recursive: true, force: true })
   }
+}
+
+function escapeCharacters(file) {
+  if (file.type !== 'chunk') return
+  file.code = file.code.replace(OTHER_CHARACTERS, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 /** Makes the names of files that start on their own lead into the release. */

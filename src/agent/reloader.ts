@@ -71,7 +71,7 @@ function prepare(config: RuntimeConfig, parts: ReloadParts): () => Promise<void>
     await useDefinitions()
     // An open HTTPS port keeps its certificate when the configuration has none: only a restart closes it.
     Object.assign(settings, next, { https: next.https ?? settings.https })
-    if (tls) http.renewTls(tls)
+    if (tls) await http.renewTls(tls)
     useStoreIdentity()
     core.tokens.configure(config.acl.tokens)
     core.federation.usePrimaryGateways(gateways)

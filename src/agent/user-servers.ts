@@ -1,9 +1,10 @@
 /** The servers that users ask, HTTP and DNS, as the configuration wants them. */
-import { type AgentPort, DnsServer, type HttpServer, httpApi } from '#api'
+import { type AgentPort, DnsServer, type HttpServer, httpApi, Readers } from '#api'
 import { isTokenKind } from './agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
+import { mayHaveReaders, startReaders } from './reader-threads.ts'
 import type { Started } from './started.ts'
 
 export interface UserServers {
@@ -23,10 +24,25 @@ export async function startUserServers(
   started: Started,
 ): Promise<UserServers> {
   let isServing = false
-  const http = makeHttpServer(options, dependencies, core, agent, () => isServing)
+  const wanted = options.config.performance.readerThreads
+  const isShared = mayHaveReaders(wanted)
+  const http = makeHttpServer(options, dependencies, core, agent, { isServing: () => isServing, isShared })
+  const dns = makeDnsServer(options, dependencies, core, isShared)
+  const { clock, logSink } = dependencies
+  const contact = () => core.endpoints.contact()
+  const handshakeTimeoutMs = options.config.limits.httpsHandshakeTimeoutMs
+  const log = logSink.logger('agent.readers')
+  const staleMs = () => core.engine.staleMs()
+  const directory = options.dataDir
+  const readers = new Readers({ clock, log, http, dns, directory, contact, staleMs, handshakeTimeoutMs })
+  started.add(readers, (running) => running.end())
   started.add(http, (running) => closeHttpServer(running, core))
-  const dns = started.add(makeDnsServer(options, dependencies, core), (running) => running.close())
+  started.add(dns, (running) => running.close())
+  started.add(readers, (running) => running.close())
   const opened = await openPorts(options.config, { http, dns, httpsIdentity: options.https() })
+  if (isShared) started.add(await startReaders(readers, wanted, { clock, http, dns }), (stop) => stop())
+  // A default token says what those may see who bring none.
+  core.tokens.onSet(() => readers.endLoans())
   const ports = { ...opened, ...core.grpc.addresses }
   const open = () => {
     isServing = true
@@ -34,13 +50,13 @@ export async function startUserServers(
   return { http, dns, ports, open }
 }
 
-/** Makes the HTTP API. @param isServing - before that, requests are refused as by a datacenter without a leader */
+/** Makes the HTTP API. @param given.isServing - before that, requests are refused as by a datacenter without a leader */
 function makeHttpServer(
   { config }: CoreOptions,
   { clock, random, metrics, logSink }: CoreDependencies,
   core: ServerCore,
   agent: AgentPort,
-  isServing: () => boolean,
+  given: { readonly isServing: () => boolean; readonly isShared: boolean },
 ): HttpServer {
   const { limits, httpConfig } = config
   return httpApi({
@@ -49,7 +65,7 @@ function makeHttpServer(
     random,
     metrics,
     agent,
-    isServing,
+    ...given,
     defaultToken: () => core.tokens.get('default'),
     setAgentToken: (kind, token) => {
       if (isTokenKind(kind)) core.tokens.set(kind, token)
@@ -81,8 +97,10 @@ function makeDnsServer(
   { config }: CoreOptions,
   { clock, random, metrics, logSink }: CoreDependencies,
   { endpoints, tokens }: ServerCore,
+  isShared: boolean,
 ): DnsServer {
   return new DnsServer({
+    isShared,
     endpoints,
     clock,
     random,

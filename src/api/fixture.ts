@@ -10,6 +10,7 @@ import { netError } from '#net'
 import { State } from '#state'
 import { openMemory } from '#store'
 import type { AgentMember, AgentPort } from './agent-port.ts'
+import type { HttpServer } from './http/server.ts'
 import { type HttpApiOptions, httpApi } from './http-api.ts'
 
 export interface Datacenter {
@@ -216,6 +217,7 @@ export function emptyAgent(metrics = new Metrics()): AgentPort {
 
 export interface ServedApi {
   readonly port: number
+  readonly server: HttpServer
   close(): Promise<void>
 }
 
@@ -224,7 +226,7 @@ export async function serveApi(endpoints: Endpoints, options: Partial<HttpApiOpt
   const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
   const server = httpApi({ ...base, endpoints, agent: emptyAgent(), ...options })
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
-  return { port, close: () => server.close() }
+  return { port, server, close: () => server.close() }
 }
 
 export interface HttpReply {

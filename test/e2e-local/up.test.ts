@@ -224,8 +224,9 @@ test('hanse up leaves no secret in logs, arguments, environments or files that o
   }
   const { encrypt } = JSON.parse(readFileSync(join(dataDir, 'dc1', 'server.json'), 'utf8')) as { encrypt: string }
   secrets.set('the gossip key', encrypt)
-  // Three programs and DNS in each, the first and the replication token; a CA's and a server's key in each; the gossip key.
-  assert.equal(secrets.size, 3 * 3 + 2 + 3 * 2 + 1)
+  // Three programs and DNS in each, the first and the replication token; a server's recovery token, a CA's and a server's key in each;
+  // the gossip key.
+  assert.equal(secrets.size, 3 * 3 + 2 + 3 * 3 + 1)
   const seen = (text: string) => [...secrets].filter(([, secret]) => text.includes(secret)).map(([of]) => of)
   for (const path of files) {
     const open = (statSync(path).mode & 0o077) !== 0

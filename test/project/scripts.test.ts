@@ -179,6 +179,7 @@ test('.ci/run gives every suite a budget, and what is left of less than 75 minut
       'npm run test:releases',
       'npm run test:browser',
       'npm run check',
+      'npm run test:bench',
       'npm start -- --check',
       'npm run test:kube',
     ],

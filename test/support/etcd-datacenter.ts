@@ -8,7 +8,6 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { TestContext } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { type ApiAnswer, HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
@@ -170,7 +169,7 @@ export class EtcdDatacenter {
    * @param names - of its servers, each of which is told all others
    */
   static async make(
-    context: TestContext,
+    context: { after(end: () => Promise<void>): unknown },
     names: readonly string[],
     settings: Settings = {},
     { tls = true }: { tls?: boolean } = {},

@@ -152,6 +152,11 @@ const LIMIT_KEYS: KeyTable = {
   }),
   performance: section('Timing', {
     leave_drain_time: used('duration', 'How long open requests may take to finish during a leave', { default: 5000 }),
+    reader_threads: used(
+      'int',
+      'Threads that answer repeated reads by HTTP and DNS beside the main one, from the start; 0: none',
+      { unset: 'as many as there are other cores, once such reads keep the server busy' },
+    ),
     ...known('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
   }),
   default_query_time: used('duration', 'How long a blocking query waits that does not say', {

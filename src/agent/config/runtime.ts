@@ -255,7 +255,11 @@ export interface RuntimeConfig {
 
   readonly rejoinAfterLeave: boolean
   readonly leaveOnTerminate: boolean
-  readonly performance: { readonly leaveDrainTimeMs: number }
+  readonly performance: {
+    readonly leaveDrainTimeMs: number
+    /** Undefined: as many as pay, when they pay. */
+    readonly readerThreads: number | undefined
+  }
 
   readonly tls: TlsConfig
 

@@ -314,6 +314,9 @@ const AT_LEAST: Readonly<Record<string, number>> = {
 const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
 
+/** The main thread cannot feed more. */
+const MOST_READER_THREADS = 64
+
 function validateValues(rules: Rules): void {
   const { config, reader, warnings } = rules
   const level = reader.string('log_level')
@@ -343,6 +346,10 @@ function validateValues(rules: Rules): void {
     warnings.push(`"limits.kv_max_value_size" at ${place} counts as ${most} bytes: the store takes no larger values`)
   }
   if (config.limits.rpcClientTimeoutMs <= 0) invalid(rules, 'limits.rpc_client_timeout', 'it must be above 0')
+  const threads = config.performance.readerThreads ?? 0
+  if (threads < 0 || threads > MOST_READER_THREADS) {
+    invalid(rules, 'performance.reader_threads', `${threads} is not between 0 and ${MOST_READER_THREADS}`)
+  }
   if (config.maxQueryTimeMs <= 0) invalid(rules, 'max_query_time', 'it must be above 0')
   if (config.defaultQueryTimeMs <= 0 || config.defaultQueryTimeMs > config.maxQueryTimeMs) {
     invalid(rules, 'default_query_time', 'it must be above 0 and not above max_query_time')

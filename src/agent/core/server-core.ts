@@ -12,6 +12,7 @@ import { type Engine, NO_MEMBERS } from '#store'
 import { AgentTokens } from '../agent-tokens.ts'
 import { Certificates } from '../certificates.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
+import { makeRecoveryToken } from '../recovery-token.ts'
 import type { Started } from '../started.ts'
 import type { OpenStore } from '../store/options.ts'
 import { UsageGauges } from '../usage-gauges.ts'
@@ -72,6 +73,8 @@ export async function startServerCore(
   const network = await startNetwork(options, dependencies, started)
   const { gossip, rpcAddress, calls } = network
   const { store, state, mustEnd } = await openData(options, dependencies, { ...network, ownStore }, started)
+  // Not before the store is open: a second server of the same directory fails there, and must leave the token of the first.
+  const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
 
   // The parts know each other before any of them runs.
@@ -107,7 +110,7 @@ export async function startServerCore(
   started.add(servers, (watch) => watch.stop())
   const ca = config.connect.enabled ? makeAuthority(options, dependencies, { state, tokens, federation }) : undefined
   const proxies = new FollowingProxies()
-  const parts = { tokens, gossip, state, federation, leadership, servers, freshness, proxies, ca }
+  const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const endpoints = makeEndpoints(options, dependencies, parts)
   federation.connect(endpoints)
 

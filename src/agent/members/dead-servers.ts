@@ -17,7 +17,8 @@ import { type DatacenterServer, operator, type ServersPort } from '#endpoints'
 import type { State } from '#state'
 import type { StoreMembers } from '#store'
 
-const INTERVAL_MS = 2_000
+/** Each look asks every server and the store. */
+const INTERVAL_MS = 10_000
 /** How long a member of the store may have no server in the pool, at least. */
 export const MISSING_MS = 60_000
 const NS_PER_MS = 1e6

@@ -31,6 +31,16 @@ interface CachedAnswer {
   uses: number
   /** All that it holds. */
   bytes: number
+  /** Told when it is forgotten, for those to whom it was lent. */
+  onDropped: (() => void) | undefined
+}
+
+/** An entry that others may answer from, until it is outdated. */
+export interface LendableEntry {
+  readonly entry: object
+  /** Whether its answers are in many orders, to be used in turn. */
+  readonly isBalanced: boolean
+  readonly onOutdated: (callback: () => void) => () => void
 }
 
 export class AnswerCache {
@@ -75,20 +85,42 @@ export class AnswerCache {
     return out
   }
 
+  /** What is kept for a question, where it was answered from there a moment ago. */
+  lend(key: string): LendableEntry | undefined {
+    const entry = this.#entries.get(key)
+    if (entry === undefined) return undefined
+    const onOutdated = (callback: () => void) => {
+      const cancels = entry.sources.map((source) => source.onOutdated(callback))
+      entry.onDropped = callback
+      return () => {
+        entry.onDropped = undefined
+        for (const cancel of cancels) cancel()
+      }
+    }
+    return { entry, isBalanced: entry.balanced, onOutdated }
+  }
+
   /** @param encode - makes the answer in a new random order each time */
   keep(key: string, found: Resolution, encode: () => Buffer): void {
     if (found.sources === undefined) return
     this.#drop(key)
     const balanced = found.choice === 'any' && found.units.length > 1
     const bytes = 2 * key.length + found.units.length * UNIT_BYTES
-    this.#entries.set(key, { sources: found.sources, encode, balanced, variants: [], uses: 0, bytes })
+    this.#entries.set(key, {
+      sources: found.sources,
+      encode,
+      balanced,
+      variants: [],
+      uses: 0,
+      bytes,
+      onDropped: undefined,
+    })
     this.#bytes += bytes
     this.#bound()
   }
 
   clear(): void {
-    this.#entries.clear()
-    this.#bytes = 0
+    for (const key of [...this.#entries.keys()]) this.#drop(key)
   }
 
   #bound(): void {
@@ -104,6 +136,7 @@ export class AnswerCache {
     if (entry === undefined) return
     this.#entries.delete(key)
     this.#bytes -= entry.bytes
+    entry.onDropped?.()
   }
 }
 

@@ -12,6 +12,9 @@ export interface Unit {
   readonly extra: readonly DnsRecord[]
 }
 
+/** Something that an answer was made from: the answer may be used again until it is outdated. */
+export type Source = Pick<LiveAnswer<unknown>, 'outdated' | 'onOutdated'>
+
 export interface Resolution {
   readonly rcode: number
   readonly authoritative: boolean
@@ -22,7 +25,7 @@ export interface Resolution {
   /** Which answers are given when they are limited in number: any of them, or the first. `no`: they are not limited. */
   readonly choice: 'any' | 'first' | 'no'
   /** What it was made from; it may be used again until one of these fires. Undefined: not at all. */
-  readonly sources: readonly Pick<LiveAnswer<unknown>, 'outdated'>[] | undefined
+  readonly sources: readonly Source[] | undefined
 }
 
 const EMPTY: Resolution = {

@@ -17,15 +17,7 @@ import {
   QuerySource,
   ServiceSpecificRequest,
 } from '#codec'
-import {
-  catalog,
-  type Endpoints,
-  type endpointError,
-  health,
-  type LiveAnswer,
-  preparedQuery,
-  type ReadOperation,
-} from '#endpoints'
+import { catalog, type Endpoints, type endpointError, health, preparedQuery, type ReadOperation } from '#endpoints'
 import { calledName, upstreamId } from '#mesh'
 import type { netError } from '#net'
 import { instanceOverWan, isTranslated, nodeOverWan } from '../wan-addresses.ts'
@@ -42,7 +34,16 @@ import {
   wireName,
 } from './message.ts'
 import { txtData } from './message-writer.ts'
-import { addressRecord, alone, type Resolution, record, resolution, type Unit, wants } from './resolution.ts'
+import {
+  addressRecord,
+  alone,
+  type Resolution,
+  record,
+  resolution,
+  type Source,
+  type Unit,
+  wants,
+} from './resolution.ts'
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
 
@@ -78,7 +79,7 @@ const HIDDEN: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof e
   'REMOTE_REFUSED',
 ])
 
-type Reading<R> = { readonly reply: R; readonly source: Pick<LiveAnswer<unknown>, 'outdated'> | undefined }
+type Reading<R> = { readonly reply: R; readonly source: Source | undefined }
 
 export class Resolver {
   readonly settings: DnsSettings

@@ -3,7 +3,7 @@
  */
 import { type Clock, FairPlaces, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
 import type { Endpoints } from '#endpoints'
-import { AnswerCache, MAX_KEY_BYTES } from './answer-cache.ts'
+import { AnswerCache, type LendableEntry, MAX_KEY_BYTES } from './answer-cache.ts'
 import { fit, type Transport } from './fit.ts'
 import { type Asked, HostNames, MAX_ALIASES } from './host-names.ts'
 import { lookupOf } from './lookup.ts'
@@ -87,10 +87,25 @@ export class Responder {
     return this.#answer(question, { message, transport, key, asker, token, startedMs })
   }
 
-  /** Notes how long one of our own names took: that is what dashboards of Consul show of DNS. */
+  /** What answers a question by UDP again, until it is outdated; undefined where it was not answered from there just now. */
+  lend(message: Buffer): LendableEntry | undefined {
+    const key = keyOf(message, 'udp')
+    return key === undefined ? undefined : this.#cache.lend(key)
+  }
+
+  /** Counts answers that others gave from what was lent. */
+  answeredElsewhere(times: number): void {
+    this.#count(0, times)
+  }
+
   #answered(startedMs: number): void {
+    this.#count(this.#options.clock.nowMs() - startedMs)
+  }
+
+  /** Notes how long one of our own names took: that is what dashboards of Consul show of DNS. */
+  #count(tookMs: number, times = 1): void {
     this.#times ??= this.#options.metrics.samplesOf('consul.dns.domain_query')
-    this.#times?.add(this.#options.clock.nowMs() - startedMs)
+    this.#times?.add(tookMs, times)
   }
 
   /** The question; where there is none to be read, the error to answer with, or undefined for no answer. */

@@ -4,8 +4,9 @@
  * The tables by address are made once per answer that they come from, and go with it.
  */
 import { DCSpecificRequest, type IndexedNodeDump } from '#codec'
-import { type Endpoints, internal, type LiveAnswer } from '#endpoints'
+import { type Endpoints, internal } from '#endpoints'
 import { nameText } from './message.ts'
+import type { Source } from './resolution.ts'
 
 export class ReverseNames {
   readonly #endpoints: Endpoints
@@ -21,7 +22,7 @@ export class ReverseNames {
     Token: string,
   ): {
     readonly name: string | undefined
-    readonly sources: readonly Pick<LiveAnswer<unknown>, 'outdated'>[] | undefined
+    readonly sources: readonly Source[] | undefined
   } {
     const { datacenter } = this.#endpoints
     const args = DCSpecificRequest.of({ Datacenter: datacenter, AllowStale: true, Token })

@@ -2,9 +2,9 @@
  * DNS over real sockets: shares, changes, other datacenters, broken input, TCP, recursors.
  */
 import assert from 'node:assert/strict'
-import { createSocket, type Socket } from 'node:dgram'
+import { createSocket, Socket } from 'node:dgram'
 import { createRequire } from 'node:module'
-import { connect } from 'node:net'
+import { connect, Server } from 'node:net'
 import { after, before, test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { NodeService, RegisterRequest, VirtualAddress } from '#codec'
@@ -247,4 +247,29 @@ test('DnsServer may be closed while a recursor is asked, whose answer then goes 
   await askName('web.service.consul')
   client.close()
   upstream.close()
+})
+
+test('DnsServer opens its port where the system has no IPv6, or lets sockets share none', async (context) => {
+  const { bind } = Socket.prototype
+  const { listen } = Server.prototype
+  const refuse = <T extends Server | Socket>(socket: T, code: string): T => {
+    process.nextTick(() => socket.emit('error', Object.assign(new Error(code), { code })))
+    return socket
+  }
+  context.mock.method(Server.prototype, 'listen', function (this: Server, options: { host: string }) {
+    return options.host === '::' ? refuse(this, 'EAFNOSUPPORT') : listen.call(this, options)
+  })
+  const binds = context.mock.method(
+    Socket.prototype,
+    'bind',
+    function (this: Socket, ...where: Parameters<typeof bind>) {
+      return binds.mock.callCount() === 0 ? refuse(this, 'ENOTSUP') : bind.apply(this, where)
+    },
+  )
+  const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
+  const shared = new DnsServer({ ...base, endpoints: federation.dc1.endpoints, isShared: true })
+  const opened = await shared.listen({ host: '::', port: 0 })
+  assert.deepEqual(shared.sharedPorts, [{ host: '0.0.0.0', port: opened.port }])
+  assert.equal(oracle.decode(await send(query('web.service.consul', 'A'), opened.port)).rcode, 'NOERROR')
+  await shared.close()
 })

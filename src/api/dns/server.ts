@@ -4,7 +4,7 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
 import { FairPlaces, messageOf, networkOf } from '#base'
-import { listenError, listenOn } from '#net'
+import { listenError, listeningAddress, listenOn } from '#net'
 import type { Listener } from '../http/ports.ts'
 import { Responder, type ResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
@@ -17,6 +17,8 @@ const RECEIVE_BUFFER_BYTES = 1024 * 1024
 /** Settings that are not given have their defaults. */
 export interface DnsServerOptions extends ResponderOptions {
   readonly settings?: Partial<DnsSettings>
+  /** Whether other threads are to listen at its UDP ports, too. */
+  readonly isShared?: boolean
 }
 
 /** Serves DNS over UDP and TCP on the ports that it is told to open. */
@@ -25,6 +27,7 @@ export class DnsServer {
   readonly #responder: Responder
   readonly #listeners = new Set<Listener>()
   readonly #connections = new FairPlaces<Socket>(MAX_TCP_CONNECTIONS)
+  #answeredAtOnce = 0
 
   constructor(options: DnsServerOptions) {
     this.#options = options
@@ -40,20 +43,39 @@ export class DnsServer {
     return this.#responder.respond(...received)
   }
 
+  /** Datagrams that were answered from memory. */
+  get answeredAtOnce(): number {
+    return this.#answeredAtOnce
+  }
+
+  /** What answers such a message by UDP again: see Responder.lend(). */
+  lend(message: Buffer): ReturnType<Responder['lend']> {
+    return this.#responder.lend(message)
+  }
+
+  answeredElsewhere(times: number): void {
+    this.#responder.answeredElsewhere(times)
+  }
+
+  /** The addresses at which other threads may listen by UDP. */
+  get sharedPorts(): readonly Pick<Listener, 'host' | 'port'>[] {
+    return this.#options.isShared ? [...this.#listeners].map(({ host, port }) => ({ host, port })) : []
+  }
+
   /** Opens UDP and TCP on one port. @throws LISTEN_IN_USE, LISTEN_FAILED */
   async listen(address: { readonly host: string; readonly port: number }): Promise<Listener> {
     const tcp = await this.#listenTcp(address)
-    const bound = tcp.address()
-    const port = typeof bound === 'object' && bound !== null ? bound.port : address.port
+    // Where there is no IPv6, "::" is another address by now.
+    const { host, port } = listeningAddress(tcp) ?? address
     let udp: UdpSocket
     try {
-      udp = await this.#listenUdp(address.host, port)
+      udp = await this.#listenUdp(host, port)
     } catch (thrown) {
       tcp.close()
       throw thrown
     }
     const listener: Listener = {
-      host: address.host,
+      host,
       port,
       close: async () => {
         this.#listeners.delete(listener)
@@ -70,10 +92,23 @@ export class DnsServer {
     await Promise.all([...this.#listeners].map((listener) => listener.close()))
   }
 
-  #listenUdp(host: string, port: number): Promise<UdpSocket> {
-    const socket = createSocket({ type: host.includes(':') ? 'udp6' : 'udp4', recvBufferSize: RECEIVE_BUFFER_BYTES })
+  async #listenUdp(host: string, port: number): Promise<UdpSocket> {
+    // Another process that has the port was found out by TCP, which does not share. Not every system lets sockets share one.
+    if (!this.#options.isShared) return this.#bind(host, port, false)
+    return this.#bind(host, port, true).catch(() => this.#bind(host, port, false))
+  }
+
+  #bind(host: string, port: number, reusePort: boolean): Promise<UdpSocket> {
+    const socket = createSocket({
+      type: host.includes(':') ? 'udp6' : 'udp4',
+      recvBufferSize: RECEIVE_BUFFER_BYTES,
+      reusePort,
+    })
     return new Promise((resolve, reject) => {
-      socket.once('error', (error) => reject(listenError(error, { host, port, setting: 'ports.dns' })))
+      socket.once('error', (error) => {
+        socket.close()
+        reject(listenError(error, { host, port, setting: 'ports.dns' }))
+      })
       socket.bind(port, host, () => {
         socket.removeAllListeners('error')
         socket.on('error', (error) => this.#options.log.warn('DNS socket failed', { error: messageOf(error) }))
@@ -89,6 +124,7 @@ export class DnsServer {
     const answer = this.#responder.respond(message, 'udp', from.address)
     if (answer === undefined) return
     if (!(answer instanceof Promise)) {
+      this.#answeredAtOnce++
       socket.send(answer, 0, answer.length, from.port, from.address, ignore)
       return
     }

@@ -12,8 +12,16 @@ export interface Answer {
   readonly status: number
   readonly headers: HeaderList
   readonly body: Buffer
-  /** The header list as a server writes it, length included; made at the first write and kept. */
-  wire?: { readonly by: object; readonly headers: string[] }
+  wire?: Wire
+}
+
+/** An answer as a server writes it, made at the first write and kept. */
+export interface Wire {
+  readonly by: object
+  /** The header list, length included. */
+  readonly headers: string[]
+  /** The same as text after the status line, where the server has written it without node:http. */
+  head: string | undefined
 }
 
 export const NO_BODY = Buffer.alloc(0)
@@ -29,9 +37,18 @@ export const API_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_POLIC
 export const GZIP_MIN_BYTES = 1400
 const GZIP_LEVEL = 4
 
-export function jsonAnswer(value: unknown, pretty: boolean, headers: HeaderList = []): Answer {
+const NO_HEADERS: HeaderList = []
+
+export function jsonAnswer(value: unknown, pretty: boolean, headers = NO_HEADERS): Answer {
+  return value === true && !pretty && headers === NO_HEADERS ? TRUE : madeOf(value, pretty, headers)
+}
+
+function madeOf(value: unknown, pretty: boolean, headers: HeaderList): Answer {
   return { status: 200, headers: [...API_HEADERS, ...JSON_TYPE, ...headers], body: jsonBytes(value, pretty) }
 }
+
+/** What most writes answer: one object, whose head is made once. */
+const TRUE = madeOf(true, false, NO_HEADERS)
 
 /** 200 without a body, as writes to the agent answer. */
 export const EMPTY_ANSWER: Answer = { status: 200, headers: [...API_HEADERS, ...JSON_TYPE], body: NO_BODY }

@@ -158,6 +158,42 @@ test('a client that does not read its answer is closed, one that waits for an an
   assert.equal(waiting.destroyed, false)
 })
 
+test('a stream that has nothing to say stays open', async (context) => {
+  const { dial } = await serve(context, { limits: { unreadTimeoutMs: 20 } })
+  const socket = dial()
+  socket.write(get('/v1/agent/monitor'))
+  await until(socket, /200 OK/)
+  await new Promise((resolve) => setTimeout(resolve, 100))
+  assert.equal(socket.destroyed, false)
+})
+
+test('who asks again and again and reads nothing is neither answered into memory nor kept', async (context) => {
+  const DirEnt = DirEntry.of({ Key: 'repeated', Value: Buffer.alloc(500_000, 'x') })
+  await open.dc1.endpoints.call(kvs.apply, KVSRequest.of({ Op: 'set', DirEnt }))
+  let asked: HttpServer | undefined
+  const { dial, refused } = await serve(context, { limits: { unreadTimeoutMs: 200 } }, open, async (server) => {
+    asked = server
+  })
+  for (let times = 0; times < 2; times++) {
+    const reading = dial()
+    reading.write(get('/v1/kv/repeated?raw'))
+    await until(reading, /x{1000}/)
+    reading.destroy()
+  }
+  const deaf = dial()
+  deaf.write(get('/v1/catalog/datacenters'))
+  await until(deaf, /\]/)
+  deaf.pause()
+  const before = asked?.answeredAgain ?? 0
+  for (let times = 0; times < 50; times++) {
+    deaf.write(get('/v1/kv/repeated?raw'))
+    await new Promise(setImmediate)
+  }
+  await eventually('who does not read is refused', () => refused('an answer is not read') > 0)
+  const answers = (asked?.answeredAgain ?? 0) - before
+  assert.ok(answers > 0 && answers < 30, `${answers} answers were written`)
+})
+
 test('a body arrives whole though each byte comes in a chunk of its own', async (context) => {
   const { port, dial } = await serve(context)
   const value = Buffer.from(Array.from({ length: 8_000 }, (_, at) => 97 + (at % 26)))

@@ -8,6 +8,7 @@ import { type Clock, formatHostPort, type Logger, type Metrics, networkOf } from
 import { LimitedLog, MAX_PENDING_CONNECTIONS, PendingConnections } from '#net'
 import { apiError } from '../errors.ts'
 import type { Answer } from './answer.ts'
+import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 
 /** Consul's default for `limits.http_max_conns_per_client`. */
 export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
@@ -121,6 +122,23 @@ export class Connections {
     })
     // Before the runtime sets the time for which the connection is kept.
     response.prependOnceListener('finish', () => socket.setTimeout(0))
+  }
+
+  /** The same for an answer that was written without a response. */
+  expectTaken(socket: Socket): void {
+    // What is less than that the runtime tells no end of, and each connection may hold so much.
+    if (!socket.writableNeedDrain) return
+    const { unreadTimeoutMs } = this.#options.limits
+    const onTimeout = () => {
+      this.#refused(socket, 'an answer is not read')
+      socket.destroy()
+    }
+    socket.setTimeout(unreadTimeoutMs, onTimeout)
+    socket.once('drain', () => {
+      socket.off('timeout', onTimeout)
+      // A request that has come since has a time of its own.
+      if (socket.timeout === unreadTimeoutMs) socket.setTimeout(KEEP_ALIVE_TIMEOUT_MS)
+    })
   }
 
   #refused(socket: Socket, reason: string): void {

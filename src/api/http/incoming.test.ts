@@ -4,10 +4,11 @@ import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { RequestCaller } from './incoming.ts'
+import { systemClock } from '#base'
+import { Incoming } from './incoming.ts'
 
 /** A request that waits for its answer. */
-async function asked(context: TestContext): Promise<{ socket: Socket; response: ServerResponse }> {
+async function asked(context: TestContext): Promise<{ socket: Socket; response: ServerResponse; exchange: Incoming }> {
   const server: Server = createServer()
   context.after(() => {
     server.closeAllConnections()
@@ -18,31 +19,31 @@ async function asked(context: TestContext): Promise<{ socket: Socket; response: 
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1')
   socket.on('error', () => {})
   socket.write('GET / HTTP/1.1\r\nHost: h\r\n\r\n')
-  const [, response] = await once(server, 'request')
-  return { socket, response }
+  const [request, response] = await once(server, 'request')
+  const exchange = new Incoming(request, response, { clock: systemClock, write: () => {}, answeredBy: () => {} })
+  return { socket, response, exchange }
 }
 
 test('a signal is aborted when the caller leaves before the answer', async (context) => {
-  const { socket, response } = await asked(context)
-  const { signal } = new RequestCaller(response)
+  const { socket, exchange } = await asked(context)
+  const { signal } = exchange
   assert.equal(signal.aborted, false)
   socket.destroy()
   await once(signal, 'abort')
 })
 
 test('one that is asked for after the caller has left is aborted already', async (context) => {
-  const { socket, response } = await asked(context)
+  const { socket, response, exchange } = await asked(context)
   const gone = once(response, 'close')
   socket.destroy()
   await gone
-  assert.equal(new RequestCaller(response).signal.aborted, true)
+  assert.equal(exchange.signal.aborted, true)
 })
 
 test('one that is asked for after the answer is not: nobody left', async (context) => {
-  const { response } = await asked(context)
-  const caller = new RequestCaller(response)
+  const { response, exchange } = await asked(context)
   const over = once(response, 'close')
   response.end('done')
   await over
-  assert.equal(caller.signal.aborted, false)
+  assert.equal(exchange.signal.aborted, false)
 })

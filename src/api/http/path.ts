@@ -11,6 +11,8 @@ export const MAX_TARGET_CHARACTERS = 16_384
 
 /** Letters, marks, numbers, punctuation, symbols and the space; everything else is refused in a path. */
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
+/** What most paths are: nothing to decode, nothing to refuse, nothing to clean. */
+const PLAIN = /^(?:\/[\w-][\w.-]*)+$/
 const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
 /** Keys may have any shape, so their paths are left as they are. */
 const KEPT_AS_IS = '/v1/kv/'
@@ -20,6 +22,7 @@ export function readPath(target: string): PathReading {
   const mark = target.indexOf('?')
   const raw = mark === -1 ? target : target.slice(0, mark)
   const search = mark === -1 ? '' : target.slice(mark + 1)
+  if (PLAIN.test(raw)) return { kind: 'path', path: raw, search }
   let path: string
   try {
     path = decodeURIComponent(raw)

@@ -59,8 +59,12 @@ export interface ReadCaller {
 }
 
 export interface ReadPlan {
+  /** The answer that was given before, as long as it is good. */
+  again(gzip: boolean): Answer | undefined
   /** The answer where it is known at once, else undefined: it is delivered later. Never throws: errors are answers. */
   serve(gzip: boolean, caller: ReadCaller): Answer | undefined
+  /** The answer that was given before without its age, for who may give it, too, until it is outdated. */
+  lend(gzip: boolean): { readonly answer: Answer; readonly onOutdated: LiveAnswer<unknown>['onOutdated'] } | undefined
   /** Bytes of body that the plan holds. */
   readonly heldBytes: number
 }
@@ -122,16 +126,30 @@ class Plan<A, R> implements ReadPlan {
     return (this.#prepared?.plain.body.length ?? 0) + (this.#prepared?.zipped?.body.length ?? 0)
   }
 
-  serve(gzip: boolean, caller: ReadCaller): Answer | undefined {
+  again(gzip: boolean): Answer | undefined {
     const prepared = this.#prepared
     if (
-      prepared !== undefined &&
-      !prepared.live.outdated &&
-      this.#minIndex === 0 &&
-      this.#options.context.endpoints.fresh(this.#options.args)
+      prepared === undefined ||
+      prepared.live.outdated ||
+      this.#minIndex !== 0 ||
+      !this.#options.context.endpoints.fresh(this.#options.args)
     ) {
-      return this.#answer(prepared, gzip, true)
+      return undefined
     }
+    return this.#answer(prepared, gzip, true)
+  }
+
+  lend(gzip: boolean): ReturnType<ReadPlan['lend']> {
+    const prepared = this.#prepared
+    // What is said of a cache depends on who asks first, and who names an age of his own has it checked each time.
+    const isOwn = this.#cached || this.#options.args.MaxStaleDuration > 0
+    if (prepared === undefined || isOwn || this.again(gzip) === undefined) return undefined
+    return { answer: this.#shared(prepared, gzip), onOutdated: (callback) => prepared.live.onOutdated(callback) }
+  }
+
+  serve(gzip: boolean, caller: ReadCaller): Answer | undefined {
+    const again = this.again(gzip)
+    if (again !== undefined) return again
     this.#prepared = undefined
     return this.#answerAnew(gzip, caller)
   }
@@ -198,13 +216,16 @@ class Plan<A, R> implements ReadPlan {
   }
 
   #answer(prepared: Prepared<R & QueryMeta>, gzip: boolean, known: boolean): Answer {
-    const { plain } = prepared
-    const shared = gzip && plain.body.length >= GZIP_MIN_BYTES ? this.#zip(prepared) : plain
+    const shared = this.#shared(prepared, gzip)
     const contact = this.#options.context.endpoints.contact()
     const answer = contact === ALWAYS_FRESH ? shared : withContact(shared, contact)
     if (!this.#cached) return answer
     const cache = known ? ['Age', '0', 'X-Cache', 'HIT'] : ['X-Cache', 'MISS']
     return { status: answer.status, headers: [...cache, ...answer.headers], body: answer.body }
+  }
+
+  #shared(prepared: Prepared<R & QueryMeta>, gzip: boolean): Answer {
+    return gzip && prepared.plain.body.length >= GZIP_MIN_BYTES ? this.#zip(prepared) : prepared.plain
   }
 
   #zip(prepared: Prepared<R & QueryMeta>): Answer {

@@ -18,8 +18,8 @@ export class RequestTimes {
     this.#labels = labels
   }
 
-  add(tookMs: number): void {
+  add(tookMs: number, times = 1): void {
     this.#series ??= this.#metrics.samplesOf(NAME, this.#labels)
-    this.#series?.add(tookMs)
+    this.#series?.add(tookMs, times)
   }
 }

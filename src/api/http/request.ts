@@ -1,7 +1,6 @@
 /**
  * One request as handlers see it: decoded path parts, parameters, body, the end of its caller.
  */
-import type { IncomingHttpHeaders } from 'node:http'
 import type { HanseError } from '#base'
 import { goJsonError, type Kind, parseGoJson } from '#codec'
 import { apiError } from '../errors.ts'
@@ -36,10 +35,9 @@ export function datacenterOf(query: URLSearchParams): string {
 }
 
 /** Returns the token that a request brings: `?token=`, `X-Consul-Token`, or a bearer token; empty without one. */
-export function tokenOf(query: URLSearchParams, headers: IncomingHttpHeaders): string {
-  const named = query.get('token') || headers['x-consul-token']
-  if (typeof named === 'string' && named !== '') return named
-  return /^bearer +(\S+) *$/i.exec(headers.authorization ?? '')?.[1] ?? ''
+export function tokenOf(query: URLSearchParams, request: Pick<ApiRequest, 'header'>): string {
+  const named = query.get('token') || request.header('x-consul-token')
+  return named || (/^bearer +(\S+) *$/i.exec(request.header('authorization') ?? '')?.[1] ?? '')
 }
 
 /** A flag is set by being there, whatever its value. */

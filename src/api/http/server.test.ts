@@ -16,7 +16,7 @@ import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { ask, emptyAgent, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { httpApi } from '../http-api.ts'
 import { readPath } from './path.ts'
 import type { HttpServer, HttpServerOptions } from './server.ts'
@@ -34,10 +34,9 @@ after(async () => {
 })
 
 async function serve(options: Partial<HttpServerOptions> = {}): Promise<number> {
-  const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
-  const server = httpApi({ ...base, endpoints: federation.dc1.endpoints, agent: emptyAgent(), ...options })
+  const { server, port } = await serveApi(federation.dc1.endpoints, options)
   servers.push(server)
-  return (await server.listen({ host: '127.0.0.1', port: 0 })).port
+  return port
 }
 
 test('a server that has not started yet refuses everything, as one without a leader does', async () => {

@@ -1,26 +1,44 @@
 /**
  * The HTTP API's server: connections, routing, limits, and writing answers.
  *
- * A GET that was seen before is looked up by its raw URL and answered from its plan (read-plan.ts) without parsing
- * anything again. All else goes the long way: path, route, method, restrictions, parameters, handler.
+ * A GET that was answered before is known by its bytes and answered from its plan (read-plan.ts). All else passes path, route,
+ * method, restrictions, parameters and handler, whoever reads it: node:http, or, in plain cases, the short way (short-way.ts).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Clock, HanseError, type InNetworks, type Logger, type Metrics, messageOf, networksOf } from '#base'
+import type { Socket } from 'node:net'
+import {
+  type Clock,
+  HanseError,
+  type InNetworks,
+  type Logger,
+  type Metrics,
+  messageOf,
+  networksOf,
+  type Random,
+} from '#base'
 import { endpointError } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { type Answer, API_HEADERS, errorAnswer, NO_BODY, TEXT_TYPE } from './answer.ts'
 import { AnswerWriter } from './answer-writer.ts'
+import { Asked, refuseEnterprise } from './asked.ts'
 import { Connections, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
+import type { DirectExchange } from './direct.ts'
+import type { Exchange } from './exchange.ts'
 import { configuredHeaders } from './header-text.ts'
-import { dropRest, type HeaderFlags, headerFlags, Incoming, RequestCaller, refuseEnterprise } from './incoming.ts'
-import { readPath } from './path.ts'
-import { PlanCache, type Planned } from './plan-cache.ts'
-import { HttpPorts, type HttpsOptions, type ListenAddress, type Listener } from './ports.ts'
+import { Incoming, type IncomingOptions } from './incoming.ts'
+import type { KnownRequest } from './known-requests.ts'
+import { type PathReading, readPath } from './path.ts'
+import type { HttpsOptions } from './port-tls.ts'
+import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
 import { datacenterOf, isSet, tokenOf } from './request.ts'
 import { RequestTimes } from './request-times.ts'
 import { allowOf, type Route, type RouteMatch, RouteTable, type StreamHandler } from './route.ts'
+import { ShortWay } from './short-way.ts'
+import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
+type Target = Extract<PathReading, { readonly kind: 'path' }>
+
 /** Shared by all requests without parameters: never to be changed. */
 const NO_QUERY = new URLSearchParams()
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
@@ -28,8 +46,11 @@ const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 export interface HttpServerOptions {
   readonly routes: readonly Route[]
   readonly clock: Clock
+  readonly random: Random
   readonly log: Logger
   readonly metrics: Metrics
+  /** Whether other threads are to listen at its ports, too. */
+  readonly isShared?: boolean
   /** `limits.http_max_conns_per_client`; 0: no limit. */
   readonly maxConnectionsPerClient?: number
   readonly limits?: Partial<HttpLimits>
@@ -59,28 +80,31 @@ export interface HttpAcl {
   readonly allowLargeBody: (token: string) => Promise<void>
 }
 
-interface Exchange {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
-  /**
-   * Counts how long the request took; undefined while no route has taken it, so that paths of clients make no series.
-   */
-  times: RequestTimes | undefined
-  readonly startedMs: number
-  /** Undefined for requests that are answered from a kept plan. */
-  flags?: HeaderFlags
+/** An answer that another thread may give to the same request until it is outdated. */
+export interface LendableAnswer {
+  /** Always the same object for the same answer. */
+  readonly answer: object
+  /** The status line and the headers but those that node:http adds. */
+  readonly head: string
+  readonly body: Buffer
+  readonly onOutdated: (callback: () => void) => () => void
+  /** Counts how often it was given there. */
+  readonly used: (times: number) => void
 }
 
 /** Serves routes over HTTP. */
 export class HttpServer {
+  readonly limits: HttpLimits
   readonly #options: HttpServerOptions
   readonly #table: RouteTable
-  readonly #times = new Map<string, RequestTimes>()
-  readonly #plans = new PlanCache()
+  readonly #times = new Map<Route, Map<string, RequestTimes>>()
+  readonly #shortWay: ShortWay
   readonly #connections: Connections
   readonly #ports: HttpPorts
   readonly #writer: AnswerWriter
   readonly #writers: InNetworks | undefined
+  readonly #incoming: IncomingOptions
+  #onTlsRenewed: (() => Promise<void>) | undefined
 
   /** What it serves, a method and a pattern each: `GET /v1/agent/self`. */
   get routes(): readonly string[] {
@@ -92,16 +116,27 @@ export class HttpServer {
   constructor(options: HttpServerOptions) {
     this.#options = options
     this.#table = new RouteTable(options.routes)
+    this.#shortWay = new ShortWay({
+      ...options,
+      maxHeadBytes: Math.min(options.maxHeaderBytes || MAX_WHOLE_HEAD_BYTES, MAX_WHOLE_HEAD_BYTES),
+      answer: (request, socket) => this.#answerAgain(request, socket),
+      handle: (exchange, known) => this.#handleDirect(exchange, known),
+      write: (answer, socket) => this.#writeDirect(answer, socket),
+    })
     const limits = { ...HTTP_LIMITS, ...options.limits }
+    this.limits = limits
     const perClient = options.maxConnectionsPerClient ?? DEFAULT_MAX_CONNECTIONS_PER_CLIENT
     this.#connections = new Connections({ ...options, perClient, limits })
     this.#ports = new HttpPorts({
       ...options,
       headersTimeoutMs: limits.headersTimeoutMs,
       onConnection: (socket) => this.#connections.arrived(socket),
+      onReadable: (socket, onAnswered) => this.#shortWay.attach(socket, onAnswered),
       onRequest: (request, response) => this.#receive(request, response),
+      due: this.#shortWay.due,
     })
     this.#writer = new AnswerWriter({
+      clock: options.clock,
       log: options.log,
       extraHeaders: configuredHeaders(options.responseHeaders ?? {}),
       defaultPolicy: options.acl?.defaultPolicy,
@@ -109,6 +144,11 @@ export class HttpServer {
       ending: () => this.#ports.ending,
       onPending: (response) => this.#connections.expectReader(response),
     })
+    this.#incoming = {
+      clock: options.clock,
+      write: (answer, response) => this.#writer.write(answer, response),
+      answeredBy: (response, known) => this.#shortWay.answered(response, known),
+    }
     this.#writers = networksOf(options.allowWriteHttpFrom ?? [])
   }
 
@@ -118,8 +158,9 @@ export class HttpServer {
   }
 
   /** Gives new HTTPS connections another certificate and other demands on clients. Session tickets of older ones are void. */
-  renewTls(options: HttpsOptions): void {
+  async renewTls(options: HttpsOptions): Promise<void> {
     this.#ports.renewTls(options)
+    await this.#onTlsRenewed?.()
   }
 
   /** Takes no connection any more, answers what was asked, and closes all ports and connections. */
@@ -127,98 +168,169 @@ export class HttpServer {
     return this.#ports.close()
   }
 
+  /** Ports that other threads may listen at. */
+  get sharedPorts(): HttpPorts['shared'] {
+    return this.#ports.shared
+  }
+
+  /** Calls back when `sharedPorts` have another certificate. */
+  onTlsRenewed(callback: () => Promise<void>): void {
+    this.#onTlsRenewed = callback
+  }
+
+  /** Whether the same question has the same answer now as before, where nothing has changed. */
+  get isPlain(): boolean {
+    return this.#options.isServing?.() !== false && this.#writer.isPlain
+  }
+
+  /** Requests that were answered because their bytes were known. */
+  get answeredAgain(): number {
+    return this.#shortWay.answers
+  }
+
+  /** Has a share of the connections that are open end with their next answer, so that other threads get them. */
+  spread(share: number): void {
+    this.#shortWay.spread(share)
+  }
+
+  /**
+   * Takes a connection that another thread has accepted at a shared port.
+   *
+   * @param onAnswered - told each time that all is answered that it has asked, and with what, where that may be lent
+   */
+  take(socket: Socket, port: number, onAnswered: (answer: LendableAnswer | undefined) => void): void {
+    this.#ports.take(socket, port, (last) => onAnswered(last && this.#lend(last)))
+  }
+
+  #lend(known: KnownRequest): LendableAnswer | undefined {
+    const lent = this.isPlain && this.#isForCaller(known) ? known.plan.lend(known.gzip) : undefined
+    if (lent === undefined) return undefined
+    const { answer, onOutdated } = lent
+    const used = (times: number) => known.times.add(0, times)
+    return { answer, head: this.#writer.headOf(answer), body: answer.body, onOutdated, used }
+  }
+
+  #answerAgain(known: KnownRequest, socket: Socket): boolean {
+    const { clock, isServing } = this.#options
+    if (isServing?.() === false || !this.#isForCaller(known)) return false
+    const startedMs = clock.nowMs()
+    const answer = known.plan.again(known.gzip)
+    if (answer === undefined || !this.#writer.writeAgain(answer, socket)) return false
+    this.#connections.expectTaken(socket)
+    known.times.add(clock.nowMs() - startedMs)
+    return true
+  }
+
+  /** Whether who sends these bytes still has the rights that they are answered for. */
+  #isForCaller({ defaultToken }: KnownRequest): boolean {
+    return defaultToken === undefined || defaultToken === this.#options.acl?.defaultToken()
+  }
+
+  #writeDirect(answer: Answer, socket: Socket): boolean {
+    const isKept = this.#writer.writeDirect(answer, socket)
+    this.#connections.expectTaken(socket)
+    return isKept
+  }
+
   #receive(request: IncomingMessage, response: ServerResponse): void {
+    const known = this.#shortWay.arrived(request, response)
     const refusal = this.#connections.asked(request.socket)
     // The response has no socket while the one before it is not over.
     if (response.socket === null) {
-      this.#connections.inTurn(request.socket, response, () => this.#handle(request, response))
+      this.#connections.inTurn(request.socket, response, () => this.#handle(this.#exchange(request, response)))
     } else if (refusal !== undefined) this.#writer.write(refusal, response)
-    else this.#handle(request, response)
+    else this.#handle(this.#exchange(request, response), known)
   }
 
-  #handle(request: IncomingMessage, response: ServerResponse): void {
-    const exchange: Exchange = { request, response, times: undefined, startedMs: this.#options.clock.nowMs() }
+  #exchange(request: IncomingMessage, response: ServerResponse): Incoming {
+    return new Incoming(request, response, this.#incoming)
+  }
+
+  #handle(exchange: Exchange, known?: KnownRequest): void {
     if (this.#options.isServing?.() === false) {
-      this.#finish(errorAnswer(endpointError('NO_CLUSTER_LEADER', {})), exchange)
-      return
-    }
-    // Plans are kept by URL, and with access control what a URL answers depends on who asks.
-    const keeps = request.method === 'GET' && this.#options.acl === undefined
-    const planned = keeps ? this.#plans.get(request.url ?? '') : undefined
-    if (planned !== undefined) {
-      const flags = headerFlags(request)
-      if (!flags.enterprise && !flags.chunked) {
-        this.#serve(planned, flags.gzip, exchange)
-        return
-      }
-    }
-    this.#route(exchange)
+      exchange.deliver(errorAnswer(endpointError('NO_CLUSTER_LEADER', {})))
+    } else if (known !== undefined && this.#isForCaller(known)) this.#serve(known, exchange)
+    else this.#route(exchange)
   }
 
-  readonly #deliver = (answer: Answer, exchange: Exchange): void => this.#finish(answer, exchange)
+  /** Has a handler answer a request that node:http has not read. @returns false where the long way is to answer */
+  #handleDirect(exchange: DirectExchange, known: KnownRequest | undefined): boolean {
+    if (this.#options.isServing?.() === false || !this.#writer.canWriteDirect) return false
+    if (known !== undefined && this.#isForCaller(known)) {
+      this.#serve(known, exchange)
+      return true
+    }
+    const reading = readPath(exchange.target)
+    const match = reading.kind === 'path' ? this.#table.match(reading.path) : undefined
+    if (reading.kind !== 'path' || match === undefined) return false
+    const { methods } = match.route
+    if (!Object.hasOwn(methods, exchange.method) || methods[exchange.method]?.kind === 'stream') return false
+    this.#answer(match, reading, exchange)
+    return true
+  }
 
-  #serve(planned: Planned, gzip: boolean, exchange: Exchange): void {
-    exchange.times = planned.times
-    const answer = planned.plan.serve(gzip, new PlanCaller(exchange, this.#deliver))
-    if (answer !== undefined) this.#finish(answer, exchange)
+  #serve(request: KnownRequest, exchange: Exchange): void {
+    exchange.times = request.times
+    exchange.answeredBy(request)
+    const answer = request.plan.serve(request.gzip, exchange)
+    if (answer !== undefined) exchange.deliver(answer)
   }
 
   #route(exchange: Exchange): void {
-    exchange.flags = headerFlags(exchange.request)
-    const reading = readPath(exchange.request.url ?? '')
+    const reading = readPath(exchange.target)
     const match = reading.kind === 'path' ? this.#table.match(reading.path) : undefined
-    if (reading.kind === 'bad') this.#finish({ status: 400, headers: [], body: NO_BODY }, exchange)
-    else if (reading.kind === 'redirect') this.#finish(redirect(reading.location), exchange)
-    else if (match === undefined) this.#finish(notFound(), exchange)
-    else {
-      exchange.times = this.#timesOf(match.route, exchange.request.method ?? '')
-      try {
-        this.#dispatch(match, reading, exchange)
-      } catch (thrown) {
-        this.#finish(this.#failure(thrown, exchange.request), exchange)
-      }
+    if (reading.kind === 'bad') exchange.deliver({ status: 400, headers: [], body: NO_BODY })
+    else if (reading.kind === 'redirect') exchange.deliver(redirect(reading.location))
+    else if (match === undefined) exchange.deliver(notFound())
+    else this.#answer(match, reading, exchange)
+  }
+
+  #answer(match: RouteMatch, target: Target, exchange: Exchange): void {
+    exchange.times = this.#timesOf(match.route, exchange.method)
+    try {
+      this.#dispatch(match, target, exchange)
+    } catch (thrown) {
+      this.#fail(thrown, exchange)
     }
   }
 
-  #dispatch({ route, rest }: RouteMatch, target: { path: string; search: string }, exchange: Exchange): void {
-    const { request, response } = exchange
-    const refusal = this.#refusal(route, target.path, request)
+  #dispatch({ route, rest }: RouteMatch, target: Target, exchange: Exchange): void {
+    const refusal = this.#refusal(route, target.path, exchange)
     if (refusal !== undefined) {
-      this.#finish(refusal, exchange)
+      exchange.deliver(refusal)
       return
     }
     const query = target.search === '' ? NO_QUERY : new URLSearchParams(target.search)
-    refuseEnterprise(route, query, request)
-    const handler = route.methods[request.method ?? '']
+    refuseEnterprise(route, query, exchange)
+    const handler = route.methods[exchange.method]
     if (handler === undefined) return
     const pretty = isSet(query, 'pretty')
     const { acl } = this.#options
-    const own = acl === undefined ? '' : tokenOf(query, request.headers)
+    const own = acl === undefined ? '' : tokenOf(query, exchange)
     const who = { token: own || (acl?.defaultToken() ?? ''), bringsToken: own !== '' }
     if (handler.kind === 'read') {
       const plan = handler.plan({ rest, query, datacenter: datacenterOf(query), pretty, ...who })
-      const planned = { plan, times: exchange.times ?? this.#timesOf(route, request.method) }
-      this.#serve(planned, exchange.flags?.gzip === true, exchange)
-      if (acl === undefined) this.#plans.keep(request.url ?? '', planned)
+      const times = exchange.times ?? this.#timesOf(route, exchange.method)
+      const defaultToken = acl === undefined || own !== '' ? undefined : who.token
+      this.#serve({ plan, times, gzip: exchange.gzip, defaultToken }, exchange)
       return
     }
-    const allowLargeBody = async () => acl?.allowLargeBody(who.token)
-    const incoming = new Incoming(request, response, rest, query, pretty, who, allowLargeBody)
-    if (handler.kind === 'stream') this.#stream(handler, incoming, exchange)
-    else this.#finishLater((async () => handler.run(incoming))(), exchange)
+    const asked = new Asked(exchange, { rest, query, pretty, ...who }, this.#allowLargeBody)
+    if (handler.kind === 'call') this.#deliverLater((async () => handler.run(asked))(), exchange)
+    else if (exchange instanceof Incoming) this.#stream(handler, asked, exchange)
   }
 
+  readonly #allowLargeBody = async (token: string): Promise<void> => this.#options.acl?.allowLargeBody(token)
+
   /** A handler rejects before it has written anything, so that the error can still be the answer. */
-  #stream(handler: StreamHandler, incoming: Incoming, exchange: Exchange): void {
-    const { response, request } = exchange
-    this.#connections.expectReader(response)
-    const begun = handler.run(incoming, response)
-    if (begun instanceof Promise) begun.catch((thrown) => this.#finish(this.#failure(thrown, request), exchange))
+  #stream(handler: StreamHandler, asked: Asked, exchange: Incoming): void {
+    this.#connections.expectReader(exchange.response)
+    const begun = handler.run(asked, exchange.response)
+    if (begun instanceof Promise) begun.catch((thrown) => this.#fail(thrown, exchange))
   }
 
   /** The answer to a method that has no handler. @throws HanseError ENDPOINT_BLOCKED, WRITE_REFUSED */
-  #refusal(route: Route, path: string, request: IncomingMessage): Answer | undefined {
-    const method = request.method ?? ''
+  #refusal(route: Route, path: string, { method, remoteAddress }: Exchange): Answer | undefined {
     if (this.#options.blockEndpoints?.some((prefix) => path.startsWith(prefix))) {
       throw apiError('ENDPOINT_BLOCKED', {})
     }
@@ -226,7 +338,7 @@ export class HttpServer {
       !READ_METHODS.has(method) &&
       this.#writers !== undefined &&
       // Who comes by a Unix socket is in no network.
-      !this.#writers(request.socket.remoteAddress ?? '')
+      !this.#writers(remoteAddress)
     ) {
       throw apiError('WRITE_REFUSED', {})
     }
@@ -239,52 +351,34 @@ export class HttpServer {
     return { status: 405, headers: [...allow, ...TEXT_TYPE, ...API_HEADERS], body }
   }
 
-  #failure(thrown: unknown, request: IncomingMessage): Answer {
+  #fail(thrown: unknown, exchange: Exchange): void {
     if (!(thrown instanceof HanseError)) {
-      this.#options.log.error('request failed', { method: request.method, error: messageOf(thrown) })
+      this.#options.log.error('request failed', { method: exchange.method, error: messageOf(thrown) })
     }
     // The next chunks would cost as much as those before.
-    return errorAnswer(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : [])
+    exchange.deliver(errorAnswer(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))
   }
 
-  #finishLater(answer: Promise<Answer>, exchange: Exchange): void {
+  #deliverLater(answer: Promise<Answer>, exchange: Exchange): void {
     answer.then(
-      (made) => this.#finish(made, exchange),
-      (thrown) => this.#finish(this.#failure(thrown, exchange.request), exchange),
+      (made) => exchange.deliver(made),
+      (thrown) => this.#fail(thrown, exchange),
     )
   }
 
-  #finish(answer: Answer, { request, response, times, startedMs, flags }: Exchange): void {
-    times?.add(this.#options.clock.nowMs() - startedMs)
-    if (flags?.chunked && !request.complete) dropRest(request)
-    // The rest of a body that has a length node:http drops by itself, so that the connection can go on.
-    if (!response.destroyed && !response.headersSent) this.#writer.write(answer, response)
-  }
-
   #timesOf(route: Route, method = ''): RequestTimes {
-    const key = `${method} ${route.pattern}`
-    let times = this.#times.get(key)
+    let byMethod = this.#times.get(route)
+    if (byMethod === undefined) {
+      byMethod = new Map()
+      this.#times.set(route, byMethod)
+    }
+    let times = byMethod.get(method)
     if (times === undefined) {
       const path = route.pattern.slice(1).replaceAll('/', '_')
       times = new RequestTimes(this.#options.metrics, { method, path })
-      this.#times.set(key, times)
+      byMethod.set(method, times)
     }
     return times
-  }
-}
-
-class PlanCaller extends RequestCaller {
-  readonly #exchange: Exchange
-  readonly #deliver: (answer: Answer, exchange: Exchange) => void
-
-  constructor(exchange: Exchange, deliver: (answer: Answer, exchange: Exchange) => void) {
-    super(exchange.response)
-    this.#exchange = exchange
-    this.#deliver = deliver
-  }
-
-  deliver(answer: Answer): void {
-    this.#deliver(answer, this.#exchange)
   }
 }
 

@@ -1,0 +1,77 @@
+/**
+ * A request as its handler sees it: what was asked, with the rest of its path, its parameters and its token.
+ */
+import { apiError } from '../errors.ts'
+import type { Exchange } from './exchange.ts'
+import { type ApiRequest, datacenterOf } from './request.ts'
+import type { Route } from './route.ts'
+
+const ENTERPRISE = [
+  { parameter: 'ns', header: 'X-Consul-Namespace', feature: 'Namespaces' },
+  { parameter: 'partition', header: 'X-Consul-Partition', feature: 'Partitions' },
+] as const
+
+/** @throws HanseError ENTERPRISE_PARAMETER */
+export function refuseEnterprise(route: Route, query: URLSearchParams, exchange: Exchange): void {
+  if (route.refuses === 'nothing') return
+  for (const { parameter, header, feature } of ENTERPRISE) {
+    if (route.refuses === 'partition' && parameter === 'ns') continue
+    if (query.size > 0 && query.get(parameter)) {
+      throw apiError('ENTERPRISE_PARAMETER', { where: 'query parameter', name: parameter, feature })
+    }
+    if (exchange.header(header.toLowerCase())) {
+      throw apiError('ENTERPRISE_PARAMETER', { where: 'header', name: header, feature })
+    }
+  }
+}
+
+export class Asked implements ApiRequest {
+  readonly rest: string
+  readonly query: URLSearchParams
+  readonly datacenter: string
+  readonly pretty: boolean
+  readonly token: string
+  readonly bringsToken: boolean
+  readonly #exchange: Exchange
+  readonly #allowLargeBody: (token: string) => Promise<void>
+
+  /** @param allowLargeBody - throws where the caller has no use for one */
+  constructor(
+    exchange: Exchange,
+    about: Pick<ApiRequest, 'rest' | 'query' | 'pretty' | 'token' | 'bringsToken'>,
+    allowLargeBody: (token: string) => Promise<void>,
+  ) {
+    this.#exchange = exchange
+    this.#allowLargeBody = allowLargeBody
+    this.rest = about.rest
+    this.query = about.query
+    this.datacenter = about.query.size === 0 ? '' : datacenterOf(about.query)
+    this.pretty = about.pretty
+    this.token = about.token
+    this.bringsToken = about.bringsToken
+  }
+
+  get method(): string {
+    return this.#exchange.method
+  }
+
+  get remoteAddress(): string {
+    return this.#exchange.remoteAddress
+  }
+
+  get signal(): AbortSignal {
+    return this.#exchange.signal
+  }
+
+  header(name: string): string | undefined {
+    return this.#exchange.header(name.toLowerCase())
+  }
+
+  stream(): AsyncIterable<Uint8Array> {
+    return this.#exchange.stream()
+  }
+
+  body(limitBytes: number, tooLarge = (_: number) => apiError('BODY_TOO_LARGE', { limit: limitBytes })) {
+    return this.#exchange.body(limitBytes, tooLarge, () => this.#allowLargeBody(this.token))
+  }
+}

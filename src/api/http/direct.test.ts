@@ -1,0 +1,346 @@
+/**
+ * Requests that node:http does not read: the same answers as by it, in their order, whatever becomes of the client or the server
+ * meanwhile.
+ */
+import assert from 'node:assert/strict'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { connect, createServer, Socket } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { apiError } from '../errors.ts'
+import { type Answer, jsonAnswer, textAnswer } from './answer.ts'
+import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
+import { get, open, put } from './raw-client-fixture.ts'
+import type { ReadCaller } from './read-plan.ts'
+import type { ApiRequest } from './request.ts'
+import { call, type Route } from './route.ts'
+import { HttpServer, type HttpServerOptions } from './server.ts'
+
+const NODE_READS = 'http.server.request.start'
+
+/** Counts the requests that node:http reads, and has the connection of the last one as the server sees it. */
+function watchReads(context: TestContext): { count: number; socket: Socket | undefined } {
+  const reads: ReturnType<typeof watchReads> = { count: 0, socket: undefined }
+  const onRead = (message: unknown) => {
+    reads.count++
+    if (typeof message !== 'object' || message === null || !('socket' in message)) return
+    if (message.socket instanceof Socket) reads.socket = message.socket
+  }
+  subscribe(NODE_READS, onRead)
+  context.after(() => unsubscribe(NODE_READS, onRead))
+  return reads
+}
+
+/** Requests for `/wait/…` as they arrive, each with what answers it. */
+interface Waiting {
+  readonly request: ApiRequest
+  readonly answer: (answer: Answer) => void
+}
+
+async function serve(context: TestContext, options: Partial<HttpServerOptions> = {}) {
+  const waiting: Waiting[] = []
+  const arrivals: (() => void)[] = []
+  const wait = call(
+    (request) =>
+      new Promise((answer) => {
+        waiting.push({ request, answer })
+        arrivals.shift()?.()
+      }),
+  )
+  const echo = call(async (request) => textAnswer(200, (await request.body(1_000)).toString()))
+  const fail = call(() => {
+    throw apiError('BAD_PARAMETER', { text: 'no' })
+  })
+  const header = call((request) =>
+    textAnswer(200, 'x', ['X-Said', request.header('X-Say') ?? '', 'X-Text', request.rest]),
+  )
+  const routes: readonly Route[] = [
+    { pattern: '/wait/', methods: { GET: wait, PUT: wait } },
+    { pattern: '/echo', methods: { PUT: echo, POST: echo } },
+    { pattern: '/fail', methods: { PUT: fail } },
+    { pattern: '/header/', methods: { GET: header } },
+    { pattern: '/large', methods: { GET: call(() => jsonAnswer('x'.repeat(100_000), false)) } },
+  ]
+  const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
+  const server = new HttpServer({ ...base, routes, ...options })
+  context.after(() => server.close())
+  const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
+  /** The next request for `/wait/` that arrives. */
+  const next = async (): Promise<Waiting> => {
+    if (waiting.length === 0) await new Promise<void>((resolve) => arrivals.push(resolve))
+    const first = waiting.shift()
+    assert.ok(first)
+    return first
+  }
+  return { server, port, waiting, next }
+}
+
+/** A connection whose first request is answered: the next ones need no node:http. */
+async function opened(context: TestContext, port: number) {
+  const client = await open(port)
+  context.after(() => client.socket.destroy())
+  client.socket.on('error', () => {})
+  await client.ask(get('/none'))
+  return client
+}
+
+const withoutDate = (head: string) => head.replace(/Date: .*/, 'Date')
+
+test('every answer has the bytes that node:http writes', async (context) => {
+  let degraded: string | undefined
+  const reads = watchReads(context)
+  const { port } = await serve(context, {
+    responseHeaders: { 'X-Own': 'ä' },
+    degraded: () => degraded,
+    allowWriteHttpFrom: ['127.0.0.0/8'],
+    blockEndpoints: ['/wait/blocked'],
+  })
+  const requests = [
+    put('/echo', 'body'),
+    put('/echo', ''),
+    put('/echo', 'x'.repeat(1_001)),
+    put('/fail', 'x'),
+    put('/wait/blocked', 'x'),
+    get('/large'),
+    get('/header/a%20b', 'X-Say: this\r\n'),
+    get('/header/a', 'X-Consul-Namespace: x\r\n'),
+    get('/header/a?partition=x'),
+  ]
+  for (degraded of [undefined, 'alone']) {
+    for (const request of requests) {
+      const first = await open(port)
+      const long = await first.ask(request)
+      first.socket.destroy()
+      const client = await opened(context, port)
+      const before = reads.count
+      for (let times = 0; times < 2; times++) {
+        const short = await client.ask(request)
+        assert.equal(withoutDate(short.head), withoutDate(long.head))
+        assert.equal(short.body, long.body)
+      }
+      assert.equal(reads.count, before, request)
+    }
+  }
+})
+
+test('where the configuration has a header that node:http writes itself, it writes all answers', async (context) => {
+  const { port } = await serve(context, { responseHeaders: { Date: 'today' } })
+  const { ask } = await opened(context, port)
+  for (let times = 0; times < 2; times++) {
+    const { head } = await ask(put('/echo', 'x'))
+    assert.deepEqual(head.match(/^Date: .*$/gm), ['Date: today'])
+  }
+})
+
+test('a text that cannot stand in a header ends its connection, and no other', async (context) => {
+  const { port } = await serve(context)
+  const client = await opened(context, port)
+  const other = await opened(context, port)
+  client.socket.write(get('/header/%E5%90%8D'))
+  await once(client.socket, 'close')
+  assert.equal((await other.ask(put('/echo', 'x'))).body, 'x')
+})
+
+test('what is sent before an answer waits for it, however much it is', async (context) => {
+  const { port, next, waiting } = await serve(context)
+  const client = await opened(context, port)
+  client.socket.write(get('/wait/first'))
+  const first = await next()
+  const bodies = Array.from({ length: 40 }, (_, at) => `${at}`.padEnd(1_000, 'x'))
+  client.socket.write(put('/wait/second', 'x'))
+  for (const body of bodies) client.socket.write(put('/echo', body))
+  const large = 'y'.repeat(300_000)
+  client.socket.write(put('/wait/large', large))
+  await new Promise((resolve) => setTimeout(resolve, 30))
+  assert.equal(waiting.length, 0)
+  first.answer(textAnswer(200, 'first'))
+  assert.equal((await client.next()).body, 'first')
+  const second = await next()
+  assert.equal(second.request.rest, 'second')
+  second.answer(textAnswer(200, 'second'))
+  assert.equal((await client.next()).body, 'second')
+  for (const body of bodies) assert.equal((await client.next()).body, body)
+  const last = await next()
+  assert.equal((await last.request.body(1_000_000)).toString(), large)
+  last.answer(textAnswer(200, 'last'))
+  assert.equal((await client.next()).body, 'last')
+})
+
+test('what waits for an answer is not read by whoever brings that, but after it', async (context) => {
+  const callers: ReadCaller[] = []
+  const plan = {
+    again: () => undefined,
+    lend: () => undefined,
+    serve: (_: boolean, caller: ReadCaller) => void callers.push(caller),
+    heldBytes: 0,
+  }
+  const { port } = await serve(context, {
+    routes: [{ pattern: '/read', methods: { GET: { kind: 'read', plan: () => plan } } }],
+  })
+  const client = await opened(context, port)
+  for (const text of [get('/read'), get('/read')]) {
+    client.socket.write(text)
+    await new Promise((resolve) => setTimeout(resolve, 50))
+  }
+  assert.equal(callers.length, 1)
+  callers[0]?.deliver(textAnswer(200, 'first'))
+  assert.equal(callers.length, 1)
+  assert.equal((await client.next()).body, 'first')
+  assert.equal(callers.length, 2)
+  callers[1]?.deliver(textAnswer(200, 'second'))
+  assert.equal((await client.next()).body, 'second')
+})
+
+test('who leaves before the answer aborts its request, by ending the connection or by breaking it', async (context) => {
+  const { port, next } = await serve(context)
+  for (const leave of [(socket: Socket) => socket.end(), (socket: Socket) => socket.resetAndDestroy()]) {
+    for (const asksMore of [false, true]) {
+      const client = await opened(context, port)
+      client.socket.write(get('/wait/a'))
+      const { request, answer } = await next()
+      const { signal } = request
+      assert.equal(signal.aborted, false)
+      if (asksMore) client.socket.write(get('/wait/b'))
+      leave(client.socket)
+      await once(signal, 'abort')
+      answer(textAnswer(200, 'too late'))
+      const other = await opened(context, port)
+      assert.equal((await other.ask(put('/echo', 'x'))).body, 'x')
+    }
+  }
+})
+
+test('the signal of an answered request is not aborted when its connection ends', async (context) => {
+  const { port, next } = await serve(context)
+  const client = await opened(context, port)
+  client.socket.write(get('/wait/a'))
+  const { request, answer } = await next()
+  const { signal } = request
+  answer(textAnswer(200, 'x'))
+  await client.next()
+  client.socket.write(get('/wait/b'))
+  const second = await next()
+  client.socket.destroy()
+  await once(second.request.signal, 'abort')
+  assert.equal(signal.aborted, false)
+})
+
+test('the time for which an idle connection is kept ends none that waits for an answer, but the same one later', async (context) => {
+  const reads = watchReads(context)
+  const { port, next } = await serve(context)
+  const client = await opened(context, port)
+  client.socket.write(get('/wait/a'))
+  const { answer } = await next()
+  reads.socket?.emit('timeout')
+  answer(textAnswer(200, 'late'))
+  assert.equal((await client.next()).body, 'late')
+  reads.socket?.emit('timeout')
+  await once(client.socket, 'close')
+})
+
+test('who ends a connection, but leaves unread what came before, is closed in time', async (context) => {
+  const reads = watchReads(context)
+  const { port, next } = await serve(context)
+  const client = connect(port, '127.0.0.1')
+  context.after(() => client.destroy())
+  client.write(get('/none'))
+  await once(client, 'data')
+  client.pause()
+  const { socket } = reads
+  assert.ok(socket)
+  while (socket.writableLength === 0) {
+    client.write(get('/wait/a'))
+    const { answer } = await next()
+    answer(textAnswer(200, 'x'.repeat(50_000)))
+    await new Promise(setImmediate)
+  }
+  client.write(get('/wait/b'))
+  const { answer } = await next()
+  client.end()
+  await once(socket, 'end')
+  answer(textAnswer(200, 'late'))
+  await new Promise(setImmediate)
+  assert.deepEqual([reads.count, socket.destroyed, socket.timeout], [1, false, KEEP_ALIVE_TIMEOUT_MS])
+  socket.emit('timeout')
+  assert.ok(socket.destroyed)
+})
+
+test('who has passed a connection on is told when it is free', async (context) => {
+  const { port, server, next } = await serve(context, { isShared: true })
+  let answered = 0
+  const passing = createServer((socket) => server.take(socket, port, () => answered++)).listen(0, '127.0.0.1')
+  context.after(() => passing.close())
+  await once(passing, 'listening')
+  const address = passing.address()
+  const client = await opened(context, typeof address === 'object' ? (address?.port ?? 0) : 0)
+  client.socket.write(get('/wait/a'))
+  const first = await next()
+  client.socket.write(get('/wait/b'))
+  await new Promise((resolve) => setTimeout(resolve, 20))
+  first.answer(textAnswer(200, 'a'))
+  const second = await next()
+  assert.equal(answered, 1)
+  second.answer(textAnswer(200, 'b'))
+  for (const text of ['a', 'b']) assert.equal((await client.next()).body, text)
+  assert.equal(answered, 2)
+})
+
+test('a server that ends answers what was asked, says that the connection ends, and takes nothing more on it', async (context) => {
+  const { port, server, next, waiting } = await serve(context)
+  const client = await opened(context, port)
+  const idle = await opened(context, port)
+  client.socket.write(put('/wait/write', 'x'))
+  const write = await next()
+  const closed = server.close()
+  client.socket.write(put('/wait/more', 'x'))
+  // Longer than reads may take: writes may not be cut off.
+  await new Promise((resolve) => setTimeout(resolve, 700))
+  write.answer(jsonAnswer('x'.repeat(3_000_000), false))
+  const { head, body } = await client.next()
+  assert.match(head, /\r\nConnection: close$/)
+  assert.equal(body.length, 3_000_002)
+  await closed
+  assert.equal(waiting.length, 0)
+  if (!idle.socket.closed) await once(idle.socket, 'close')
+})
+
+test('a server that ends cuts off no answer that is still being read, whoever has read its request', async (context) => {
+  const { port, server, next } = await serve(context)
+  const first = await open(port)
+  context.after(() => first.socket.destroy())
+  const later = await opened(context, port)
+  const large = jsonAnswer('x'.repeat(6_000_000), false)
+  for (const { socket } of [first, later]) socket.write(put('/wait/a', 'x'))
+  const waiting = [await next(), await next()]
+  const closed = server.close()
+  for (const { answer } of waiting) answer(large)
+  for (const client of [later, first]) {
+    assert.equal((await client.next()).body.length, large.body.length)
+    await new Promise((resolve) => setTimeout(resolve, 100))
+  }
+  await closed
+})
+
+test('a server that ends cuts off no answer that was written before and is still being read', async (context) => {
+  const { port, server, next } = await serve(context)
+  const large = jsonAnswer('x'.repeat(12_000_000), false)
+  const socket = connect(port, '127.0.0.1')
+  context.after(() => socket.destroy())
+  socket.write(get('/none'))
+  await once(socket, 'data')
+  socket.pause()
+  socket.write(put('/wait/a', 'x'))
+  const { answer } = await next()
+  answer(large)
+  await new Promise(setImmediate)
+  const closed = server.close()
+  let received = 0
+  socket.on('data', (chunk) => {
+    received += chunk.length
+  })
+  socket.resume()
+  await once(socket, 'close')
+  assert.ok(received > large.body.length, `only ${received} bytes came`)
+  await closed
+})

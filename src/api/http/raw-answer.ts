@@ -1,0 +1,49 @@
+/**
+ * Answers that are written without node:http, with the bytes that it would write.
+ */
+import type { Socket } from 'node:net'
+import type { Clock } from '#base'
+
+/** How long a connection is kept on which nothing is asked. */
+export const KEEP_ALIVE_TIMEOUT_MS = 120_000
+/** Bodies up to here are written with their headers. */
+export const MAX_ONE_PIECE_BYTES = 2_048
+
+export class RawAnswers {
+  readonly #clock: Clock
+  #last = ''
+  #lastSecond = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /**
+   * @param head - the status line and all headers but those that node:http adds
+   * @param isKept - whether more may be asked on the connection
+   */
+  write(socket: Socket, head: string, body: Buffer, isKept = true): void {
+    const whole = head + (isKept ? this.#lastHeaders() : `Date: ${this.#date()}\r\nConnection: close\r\n\r\n`)
+    if (body.length <= MAX_ONE_PIECE_BYTES) socket.write(whole + body.toString('latin1'), 'latin1')
+    else {
+      socket.cork()
+      socket.write(whole, 'latin1')
+      socket.write(body)
+      socket.uncork()
+    }
+  }
+
+  #lastHeaders(): string {
+    const second = Math.floor(this.#clock.wallMs() / 1_000)
+    if (second !== this.#lastSecond) {
+      const keptSeconds = KEEP_ALIVE_TIMEOUT_MS / 1_000
+      this.#last = `Date: ${this.#date()}\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${keptSeconds}\r\n\r\n`
+      this.#lastSecond = second
+    }
+    return this.#last
+  }
+
+  #date(): string {
+    return new Date(this.#clock.wallMs()).toUTCString()
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Connections that readers pass on end whole, whoever ends them and however, and readers start, die and end with the server.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { Worker } from 'node:worker_threads'
+import { get, open, put } from '../http/raw-client-fixture.ts'
+import { openAtReader, serversWithReaders } from './fixture.ts'
+import type { ToReader } from './messages.ts'
+
+const serve = serversWithReaders()
+
+/** Files and sockets that this process has open. */
+const openFiles = () => readdirSync('/proc/self/fd').length
+
+test('a connection that the server has ended takes nothing in any thread, though its client never ends it', async () => {
+  const { port, readers } = await serve(1, { limits: { headersTimeoutMs: 200 } })
+  const { socket } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  socket.destroy()
+  const before = openFiles()
+  for (const text of ['', 'no request\r\n\r\n']) {
+    const silent = Array.from({ length: 16 }, () => connect({ port, host: '127.0.0.1', allowHalfOpen: true }))
+    for (const each of silent) {
+      each.on('error', () => {})
+      if (text !== '') each.write(text)
+    }
+    await Promise.all(silent.map((each) => once(each.resume(), 'end')))
+    while (openFiles() > before + silent.length + 2) await new Promise((resolve) => setTimeout(resolve, 50))
+    for (const each of silent) each.destroy()
+  }
+  assert.ok(openFiles() <= before + 2)
+})
+
+test('who is writing when the server ends gets the answer, whichever thread has the connection', async () => {
+  const { port, close } = await serve(2)
+  const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
+  const request = put('/v1/kv/late', 'x'.repeat(1_000))
+  for (const { ask, socket } of connections) {
+    await ask(get('/v1/catalog/nodes'))
+    socket.write(request.slice(0, 500))
+  }
+  await new Promise((resolve) => setTimeout(resolve, 50))
+  const closed = close()
+  // Longer than reads have.
+  await new Promise((resolve) => setTimeout(resolve, 1_000))
+  const answers = await Promise.all(connections.map(({ ask }) => ask(request.slice(500))))
+  assert.deepEqual(new Set(answers.map(({ body }) => body)), new Set(['true']))
+  await closed
+})
+
+test('all threads have an answer in the same memory, however many ask for it at once', async (context) => {
+  const bodies = new Set<ArrayBufferLike>()
+  const original = Worker.prototype.postMessage
+  context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToReader) {
+    if (message.kind === 'answered' && message.lent !== undefined) bodies.add(message.lent.body.buffer)
+    original.call(this, message)
+  })
+  const { port } = await serve(2)
+  const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
+  for (let times = 0; times < 3; times++) {
+    await Promise.all(connections.map(({ ask }) => ask(get('/v1/catalog/services'))))
+  }
+  for (const { socket } of connections) socket.destroy()
+  assert.equal(bodies.size, 1)
+})
+
+test('a thread that dies is replaced', async () => {
+  const threads: Worker[] = []
+  const onThread = (thread: Worker) => threads.push(thread)
+  process.on('worker', onThread)
+  const { port, readers } = await serve(1)
+  process.off('worker', onThread)
+  const { socket } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  await Promise.all([once(socket, 'close'), threads[0]?.terminate()])
+  assert.equal(readers.count, 0)
+  await openAtReader(port, readers, get('/v1/catalog/nodes'))
+})
+
+test('threads reach the main one where nobody else can, and leave no file', async () => {
+  const { directory, close } = await serve(1)
+  assert.equal(statSync(join(directory, 'readers')).mode & 0o777, 0o700)
+  // As a reader does whose client has left at once.
+  await once(
+    connect({ path: join(directory, 'readers', 'socket'), allowHalfOpen: true })
+      .end()
+      .resume(),
+    'end',
+  )
+  await close()
+  assert.equal(existsSync(directory), false)
+})
+
+test('where the data directory holds no sockets the temporary one does, and without any the main thread answers alone', async (context) => {
+  const temporary = mkdtempSync(join(tmpdir(), 'hanse-test-'))
+  const tooLong = join(temporary, 'x'.repeat(100))
+  mkdirSync(tooLong)
+  const before = process.env.TMPDIR
+  context.after(() => {
+    if (before === undefined) delete process.env.TMPDIR
+    else process.env.TMPDIR = before
+    rmSync(temporary, { recursive: true })
+  })
+  for (const [parent, count] of [
+    [temporary, 1],
+    [tooLong, 0],
+  ] as const) {
+    process.env.TMPDIR = parent
+    const { port, readers } = await serve(1, { directory: tooLong })
+    assert.equal(readers.count, count)
+    const { ask, socket } = await open(port)
+    assert.match((await ask(get('/v1/catalog/nodes'))).head, /200 OK/)
+    socket.destroy()
+  }
+})

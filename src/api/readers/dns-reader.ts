@@ -1,0 +1,133 @@
+/**
+ * DNS over UDP in a reader: questions are answered here where the main thread has lent the answer, by it where not.
+ */
+import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
+import type { Clock } from '#base'
+import { MAX_QUERY_BYTES } from '../dns/message.ts'
+import { type Loan, MAX_AGE_MS, type Marks } from './marks.ts'
+import type { FromReader, ToReader } from './messages.ts'
+
+const ID_BYTES = 2
+const MAX_QUESTION_BYTES = 320
+const RECEIVE_BUFFER_BYTES = 1024 * 1024
+/** Questions that are known, and the bytes of their answers; the oldest goes first. One name has very many spellings. */
+const MAX_ANSWERS = 4096
+const MAX_ANSWER_BYTES = 32 * 1024 * 1024
+/** Orders kept of an answer that has many, and how often they are used before one is made anew. */
+const ORDERS = 8
+const RENEW_EVERY = 64
+/** Questions that the main thread has not answered yet. What is beyond is dropped, as by a full socket. */
+const MAX_ASKED = 4096
+
+interface Asked {
+  readonly socket: Socket
+  readonly from: RemoteInfo
+  readonly message: Buffer
+}
+
+interface KeptAnswer {
+  readonly loan: Loan
+  readonly orders: Buffer[]
+  readonly most: number
+  uses: number
+  /** Orders that the main thread has sent. */
+  made: number
+}
+
+export class DnsReader {
+  readonly #marks: Marks
+  readonly #clock: Clock
+  readonly #post: (message: FromReader) => void
+  readonly #answers = new Map<string, KeptAnswer>()
+  #bytes = 0
+  readonly #asked = new Map<number, Asked>()
+  #lastId = 0
+
+  constructor(marks: Marks, clock: Clock, post: (message: FromReader) => void) {
+    this.#marks = marks
+    this.#clock = clock
+    this.#post = post
+  }
+
+  socket(host: string): Socket {
+    const type = host.includes(':') ? 'udp6' : 'udp4'
+    const socket = createSocket({ type, reusePort: true, recvBufferSize: RECEIVE_BUFFER_BYTES })
+    socket.on('message', (message, from) => this.#receive(socket, message, from))
+    return socket
+  }
+
+  answered({ id, answer, lent }: ToReader & { readonly kind: 'datagram' }): void {
+    const asked = this.#asked.get(id)
+    if (asked === undefined) return
+    this.#asked.delete(id)
+    if (answer === undefined) return
+    const bytes = Buffer.from(answer.buffer)
+    send(asked, bytes)
+    if (lent === undefined) return
+    const question = asked.message.toString('latin1', ID_BYTES)
+    const known = this.#answers.get(question)
+    if (known !== undefined && known.loan.slot === lent.loan.slot && known.loan.mark === lent.loan.mark) {
+      const order = known.made++ % known.most
+      this.#bytes += bytes.length - (known.orders[order]?.length ?? 0)
+      known.orders[order] = bytes
+      this.#bound()
+      return
+    }
+    this.#drop(question)
+    this.#bytes += bytes.length
+    this.#answers.set(question, {
+      loan: lent.loan,
+      orders: [bytes],
+      most: lent.isBalanced ? ORDERS : 1,
+      uses: 1,
+      made: 1,
+    })
+    this.#bound()
+  }
+
+  #bound(): void {
+    while (this.#answers.size > MAX_ANSWERS || this.#bytes > MAX_ANSWER_BYTES) {
+      const [oldest] = this.#answers.keys()
+      if (oldest === undefined) return
+      this.#drop(oldest)
+    }
+  }
+
+  #drop(question: string): void {
+    for (const order of this.#answers.get(question)?.orders ?? []) this.#bytes -= order?.length ?? 0
+    this.#answers.delete(question)
+  }
+
+  #receive(socket: Socket, message: Buffer, from: RemoteInfo): void {
+    // Who names no port wants no answer (RFC 768), and the runtime throws where one is sent.
+    if (from.port === 0 || this.#answer(socket, message, from) || this.#asked.size >= MAX_ASKED) return
+    const id = ++this.#lastId
+    // Of one that is too long the main thread needs no more to see that.
+    const question = message.subarray(0, MAX_QUERY_BYTES + 1)
+    this.#asked.set(id, { socket, from, message: Buffer.from(question) })
+    this.#post({ kind: 'datagram', id, message: Uint8Array.from(question), address: from.address })
+  }
+
+  #answer(socket: Socket, message: Buffer, from: RemoteInfo): boolean {
+    if (message.length > MAX_QUESTION_BYTES || this.#marks.ageMs(this.#clock) > MAX_AGE_MS) return false
+    const known = this.#answers.get(message.toString('latin1', ID_BYTES))
+    if (known === undefined || !this.#marks.holds(known.loan)) return false
+    const use = known.uses++
+    const answer = known.orders[use % known.most]
+    // Also where there is only one order: the answer may hold the serial of the zone, which moves on.
+    if (answer === undefined || use % RENEW_EVERY === RENEW_EVERY - 1) return false
+    this.#marks.used(known.loan)
+    send({ socket, from, message }, Buffer.from(answer))
+    return true
+  }
+}
+
+/** Sends an answer under the ID of its question. */
+function send({ socket, from, message }: Asked, answer: Buffer): void {
+  answer[0] = message[0] ?? 0
+  answer[1] = message[1] ?? 0
+  // The port may be closed by the time that an answer comes, and then there is no way to send it.
+  try {
+    socket.send(answer, from.port, from.address, () => {})
+  } catch {}
+}

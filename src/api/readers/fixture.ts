@@ -1,0 +1,72 @@
+/**
+ * Servers whose ports readers share, and connections that are a reader's.
+ */
+import { existsSync, mkdtempSync, rmdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before } from 'node:test'
+import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
+import { DnsServer } from '../dns/server.ts'
+import { emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import type { HttpsOptions } from '../http/port-tls.ts'
+import { open } from '../http/raw-client-fixture.ts'
+import { type HttpApiOptions, httpApi } from '../http-api.ts'
+import { Readers } from './readers.ts'
+
+interface SharedServersOptions extends Partial<HttpApiOptions> {
+  readonly staleMs?: () => number
+  readonly tls?: HttpsOptions
+  readonly directory?: string
+}
+
+async function serveWithReaders(
+  { dc1: { endpoints } }: TwoDatacenters,
+  count: number,
+  { staleMs = () => 0, tls, directory = mkdtempSync(join(tmpdir(), 'hanse-test-')), ...api }: SharedServersOptions = {},
+) {
+  const base = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), isShared: true }
+  const http = httpApi({ ...base, endpoints, agent: emptyAgent(), ...api })
+  const dns = new DnsServer({ ...base, endpoints })
+  const { port } = await http.listen({ host: '127.0.0.1', port: 0, ...(tls && { tls }) })
+  const { port: dnsPort } = await dns.listen({ host: '127.0.0.1', port: 0 })
+  const contact = () => endpoints.contact()
+  const readers = new Readers({ ...base, http, dns, directory, contact, staleMs, handshakeTimeoutMs: 5_000 })
+  await readers.start(count)
+  const close = async () => {
+    await readers.close()
+    await Promise.all([http.close(), dns.close()])
+    await readers.end()
+    if (existsSync(directory)) rmdirSync(directory)
+  }
+  return { port, dnsPort, directory, endpoints, readers, http, close }
+}
+
+/** @returns starts a server with readers; all end after the tests of the file, of which this is called once */
+export function serversWithReaders() {
+  let federation: TwoDatacenters
+  const ends: (() => Promise<unknown>)[] = []
+  before(async () => {
+    federation = await twoDatacenters()
+  })
+  after(async () => {
+    for (const end of ends.toReversed()) await end()
+    await federation.close()
+  })
+  return async (count: number, options?: SharedServersOptions) => {
+    const server = await serveWithReaders(federation, count, options)
+    ends.push(server.close)
+    return server
+  }
+}
+
+/** Opens connections until a reader has one. @returns it, after its first answer */
+export async function openAtReader(port: number, readers: Readers, request: string) {
+  for (;;) {
+    const connection = await open(port)
+    for (let times = 0; times < 3; times++) await connection.ask(request)
+    const before = readers.answers
+    await connection.ask(request)
+    if (readers.answers > before) return connection
+    connection.socket.destroy()
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * A server whose reads several threads answer. For concurrent clients there is one order of all they did in which every answer is
+ * right, judged by Porcupine; and where the store does not answer, all threads say how old the data is.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '#base'
+import { get, open, put } from '../../src/api/http/raw-client-fixture.ts'
+import { ServerProcess } from '../e2e-agent/server-process.ts'
+import { EtcdCluster } from '../support/etcd.ts'
+import { rounds } from '../support/long.ts'
+import { History, violations } from './history.ts'
+
+const CLIENTS = 12
+const KEYS = 3
+const CALLS_EACH = rounds(250, 10_000)
+
+test('whichever thread answers, no read is older than one that was answered before it was asked', async () => {
+  const server = await ServerProcess.start({ performance: { reader_threads: 3 } })
+  try {
+    const history = new History()
+    await Promise.all(
+      Array.from({ length: CLIENTS }, async (_, client) => {
+        const random = seededRandom(client)
+        const { ask, socket } = await open(server.httpPort)
+        for (let call = 0; call < CALLS_EACH; call++) {
+          const key = `k${random.int(KEYS)}`
+          if (random.float() < 0.1) {
+            const value = `${client}.${call}`
+            await history.record(client, key, [{ verb: 'set', key, value }], async () => {
+              return { ok: (await ask(put(`/v1/kv/${key}`, value))).body === 'true' }
+            })
+          } else {
+            await history.record(client, key, [{ verb: 'get', key }], async () => {
+              const { head, body } = await ask(get(`/v1/kv/${key}?raw`))
+              return { ok: true, reads: [head.includes(' 404 ') ? '' : body] }
+            })
+          }
+        }
+        socket.destroy()
+      }),
+    )
+    assert.deepEqual(await violations(history.calls), [], history.said())
+  } finally {
+    await server.stop()
+  }
+})
+
+test('once the store is silent every thread says how old its data is', async () => {
+  const etcd = await EtcdCluster.start(1)
+  const store = { engine: 'etcd', etcd: { endpoints: etcd.endpoints } }
+  const server = await ServerProcess.start({ store, performance: { reader_threads: 3 } })
+  try {
+    const connections = await Promise.all(Array.from({ length: CLIENTS }, () => open(server.httpPort)))
+    const oldest = async () => {
+      const answers = await Promise.all(connections.map(({ ask }) => ask(get('/v1/catalog/nodes'))))
+      return answers.map(({ head }) => Number(/X-Consul-Lastcontact: (\d+)/.exec(head)?.[1]))
+    }
+    for (let round = 0; round < 4; round++) assert.ok((await oldest()).every((ageMs) => ageMs <= 2_000))
+    const silentMs = performance.now()
+    await etcd.members[0]?.signal('SIGSTOP')
+    for (let lastMs = 0; lastMs < 4_000; ) {
+      const passedMs = performance.now() - silentMs
+      // An answer of the store may have been under way.
+      const ages = await oldest()
+      assert.ok(
+        ages.every((ageMs) => ageMs >= passedMs - 500),
+        `${passedMs} ms: ${ages}`,
+      )
+      lastMs = Math.min(...ages)
+    }
+    for (const { socket } of connections) socket.destroy()
+  } finally {
+    await etcd.members[0]?.signal('SIGCONT')
+    await server.stop()
+    await etcd.stop()
+  }
+})
