@@ -1,0 +1,147 @@
+/**
+ * The duties of the controller about gateways: which there are, with rights, in the catalog, and what they left.
+ */
+import { gossipKeyInUse } from '#federation'
+import { ObjectCache } from '../api/object-cache.ts'
+import { PODS, type Pod, SERVICES, type Service } from '../api/resources.ts'
+import { COMPONENT_METHOD } from './acl-objects.ts'
+import { ApiGateways } from './api-gateways.ts'
+import type { Duties } from './duties.ts'
+import { keepFederationSecret } from './federation-secret.ts'
+import {
+  edgeInstances,
+  forgetOtherGateways,
+  type GatewayInstance,
+  gatewayInstances,
+  keepGatewaysInCatalog,
+} from './gateway-catalog.ts'
+import type { Reconciler } from './reconciler.ts'
+import type { EdgeGateway } from './settings.ts'
+
+const SECOND_MS = 1_000
+const MINUTE_MS = 60 * SECOND_MS
+const HOUR_MS = 60 * MINUTE_MS
+const MESH_GATEWAY = 'mesh-gateway'
+const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
+
+export class GatewayDuties {
+  readonly #duties: Duties
+  #apiGateways: ApiGateways | undefined
+  readonly #apiGatewaysKnown = Promise.withResolvers<void>()
+
+  constructor(duties: Duties) {
+    this.#duties = duties
+    duties.endWithAll(this.#apiGatewaysKnown)
+  }
+
+  /** Starts them. @param access - the duty that gives gateways their rights */
+  start(access: Reconciler | undefined): void {
+    const { meshGateway, apiGateways } = this.#duties.settings
+    if (meshGateway.enabled) this.#followMeshGateways()
+    const dependents = [access, this.#followEdgeGateways(), this.#forgetGateways()]
+    if (apiGateways.enabled) this.#followGatewayApi(dependents)
+  }
+
+  #followMeshGateways(): void {
+    const { settings } = this.#duties
+    const { name, namespace, release, meshGateway, federation } = settings
+    const onChange = () => {
+      for (const duty of [catalog, secret]) duty?.trigger()
+    }
+    const labelSelector = `component=${MESH_GATEWAY},release=${release}`
+    const pods = new ObjectCache<Pod>({ resource: PODS, namespace, labelSelector, onChange }, this.#duties.dependencies)
+    const service = new ObjectCache<Service>(
+      { resource: SERVICES, namespace, fieldSelector: `metadata.name=${name}-mesh-gateway`, onChange },
+      this.#duties.dependencies,
+    )
+    const instances = async (): Promise<readonly GatewayInstance[]> => {
+      await Promise.all([pods.ready, service.ready, this.#duties.secrets.ready])
+      return gatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
+    }
+    const catalog = this.#duties.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
+      const found = await instances()
+      await this.#duties.accessHere.promise
+      const gateway = { kind: MESH_GATEWAY, name: meshGateway.service }
+      await keepGatewaysInCatalog(this.#duties.servers.as('local'), gateway, found)
+    })
+    const secret = federation.createSecret
+      ? this.#duties.start('the federation secret', MINUTE_MS, async () => {
+          const gateways = await instances()
+          await this.#duties.accessHere.promise
+          const isEncrypted = this.#duties.names.gossipKey.secretName !== ''
+          const gossipKey = isEncrypted ? await gossipKeyInUse(this.#duties.management()) : undefined
+          await keepFederationSecret(settings, this.#duties.names, gateways, gossipKey, this.#duties.secrets)
+        })
+      : undefined
+    if (secret !== undefined) this.#duties.secrets.onChange(() => secret.trigger())
+  }
+
+  /** Keeps all other gateways in the catalog. */
+  #followEdgeGateways(): Reconciler | undefined {
+    const { name: prefix, namespace, release, gateways, apiGateways } = this.#duties.settings
+    if (gateways.length === 0 && !apiGateways.enabled) return undefined
+    const query = { namespace, labelSelector: `component in (${EDGE_GATEWAYS}),release=${release}` }
+    const onChange = () => duty.trigger()
+    const pods = new ObjectCache<Pod>({ resource: PODS, ...query, onChange }, this.#duties.dependencies)
+    const services = new ObjectCache<Service>({ resource: SERVICES, ...query, onChange }, this.#duties.dependencies)
+    const duty = this.#duties.start('gateways at the edge of the mesh in the catalog', 30 * SECOND_MS, async () => {
+      await Promise.all([pods.ready, services.ready, this.#duties.accessHere.promise])
+      const problems: unknown[] = []
+      for (const gateway of this.atEdge) {
+        const own = pods.all.filter(({ metadata }) => metadata.labels?.['gateway'] === gateway.name)
+        const instances = edgeInstances(gateway, own, services.get(`${prefix}-${gateway.name}`))
+        // One that cannot be registered does not keep the others.
+        await keepGatewaysInCatalog(this.#duties.servers.as('local'), gateway, instances).catch((error: unknown) =>
+          problems.push(error),
+        )
+      }
+      for (const problem of problems) throw problem
+    })
+    return duty
+  }
+
+  /** Those that the values list, and those that objects of the Gateway API ask for. */
+  get atEdge(): readonly EdgeGateway[] {
+    return [...this.#duties.settings.gateways, ...(this.#apiGateways?.wanted ?? [])]
+  }
+
+  /** Takes out what gateways have left that are no longer wanted. */
+  #forgetGateways(): Reconciler {
+    const { meshGateway, apiGateways, namespace, release } = this.#duties.settings
+    const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
+    this.#duties.forgetTokens('gateways', COMPONENT_METHOD, { labelSelector }, namespace)
+    return this.#duties.start('gateways that are gone', HOUR_MS, async () => {
+      await this.#duties.accessHere.promise
+      // Those that are not known yet must not be taken for gone.
+      if (apiGateways.enabled) await this.#apiGatewaysKnown.promise
+      const names = () => [
+        ...(meshGateway.enabled ? [meshGateway.service] : []),
+        ...this.atEdge.map(({ name }) => name),
+      ]
+      await forgetOtherGateways(this.#duties.servers.as('local'), names)
+    })
+  }
+
+  /** Runs the gateways that objects of the Gateway API ask for. @param dependents - look again when there are others */
+  #followGatewayApi(dependents: readonly (Reconciler | undefined)[]): void {
+    const onChange = () => {
+      for (const duty of [cluster, entries]) duty.trigger()
+    }
+    const gateways = new ApiGateways(this.#duties.settings, this.#duties.dependencies, onChange)
+    this.#apiGateways = gateways
+    const cluster = this.#duties.start('API gateways', 30 * SECOND_MS, async () => {
+      if (await gateways.read()) for (const duty of dependents) duty?.trigger()
+      this.#apiGatewaysKnown.resolve()
+      try {
+        await gateways.run()
+      } finally {
+        await gateways.tell()
+      }
+    })
+    const entries = this.#duties.start('config entries of API gateways', 30 * SECOND_MS, async () => {
+      await this.#apiGatewaysKnown.promise
+      await this.#duties.accessEverywhere.promise
+      await gateways.write(this.#duties.servers.as('global'))
+    })
+  }
+}
