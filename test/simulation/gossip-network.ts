@@ -21,7 +21,13 @@ export interface SimulationOptions {
   readonly lossShare?: number
   readonly timing?: Partial<GossipTiming>
   readonly keyring?: () => Keyring
+  /** For a WAN pool: who gets what is sent to a member. */
+  readonly route?: (from: SimNode, to: Destination) => SimNode | undefined
+  readonly tags?: (name: string) => Readonly<Record<string, string>>
 }
+
+export type Destination = (PoolEffect & { kind: 'send' })['to']
+type PoolInput = Parameters<PoolCore['step']>[0]
 
 export interface SimNode {
   readonly name: string
@@ -32,20 +38,39 @@ export interface SimNode {
   /** Every event that the core emitted, "type name". */
   readonly events: string[]
   wake: { readonly atMs: number; readonly timer: Timer } | undefined
+  /** Added to the delay of all that it sends and receives, as if it or its network were overloaded. */
+  slowMs: number
+  /** How fast its clock runs. */
+  clockRate: number
 }
 
 const PORT = 8301
 const MIN_DELAY_MS = 0.2
 const MAX_DELAY_MS = 2
+/** So that a node whose clock runs otherwise is never woken just before its time, again and again. */
+const ROUNDING_MS = 0.001
+/** A member has announced itself by then, and nobody has been probed for long. */
+const ANNOUNCED_MS = 1_400
+/** The push/pull of somebody who knows nobody; the answer tells whom the other one knows. */
+const EMPTY_PUSH_PULL = {
+  kind: 'request',
+  stream: 1,
+  address: '',
+  message: { kind: 'pushPull', state: { join: false, nodes: [], userState: Buffer.alloc(0) } },
+} as const
 
 export class GossipNetwork {
   readonly clock = new ManualClock()
   readonly nodes = new Map<string, SimNode>()
   readonly random: Random
   datagrams = 0
+  datagramBytes = 0
+  streamBytes = 0
   readonly #byAddress = new Map<string, SimNode>()
   readonly #options: SimulationOptions
   #sides: ((node: SimNode) => number) | undefined
+  /** Is told how long a node took for each step. */
+  onStep: ((node: SimNode, tookMs: number) => void) | undefined
 
   constructor(options: SimulationOptions) {
     this.#options = options
@@ -56,28 +81,71 @@ export class GossipNetwork {
     const index = this.nodes.size + 1
     const address = `10.0.${index >> 8}.${index & 255}`
     const layers = { label: '', keyring: this.#options.keyring?.() }
-    const core = this.#core(name, address, layers)
-    const node: SimNode = { name, address, layers, core, alive: true, events: [], wake: undefined }
+    const core = this.#core(name, address, layers, this.clock.nowMs())
+    const node: SimNode = {
+      name,
+      address,
+      layers,
+      core,
+      alive: true,
+      events: [],
+      wake: undefined,
+      slowMs: 0,
+      clockRate: 1,
+    }
     this.nodes.set(name, node)
     this.#byAddress.set(address, node)
     this.#step(node, (core, now) => core.step({ kind: 'tick' }, now))
     return node
   }
 
-  #core(name: string, address: string, layers: PacketLayers): PoolCore {
-    const { timing } = this.#options
+  /**
+   * Members that have known each other for long. Joining one after the other, thousands would take minutes: here each joins by the
+   * same answer, which has them all.
+   *
+   * @param known - how many others a member is told of; all of them unless given
+   */
+  addSettled(count: number, known: (index: number) => number = () => count): void {
+    const added = Array.from({ length: count }, () => this.add(`n${this.nodes.size + 1}`))
+    const states = added.flatMap((node) => {
+      const effects = node.core.step(EMPTY_PUSH_PULL, this.clock.nowMs())
+      const answer = effects.find((effect) => effect.kind === 'answer')
+      const read = readStream(answer?.bytes ?? Buffer.alloc(0), node.layers, 'responder')
+      return 'message' in read && read.message.kind === 'pushPull' ? read.message.state.nodes : []
+    })
+    const around = [...states, ...states]
+    for (const [index, node] of added.entries()) {
+      const nodes = around.slice(index, index + Math.min(count, known(index)))
+      const message = { kind: 'pushPull', state: { join: true, nodes, userState: Buffer.alloc(0) } } as const
+      const now = this.clock.nowMs()
+      const to = [{ name: '', address: this.get('n1').address, port: PORT }]
+      for (const effect of node.core.act(now, (core) => core.join(to, false, () => {}))) {
+        if (effect.kind === 'exchange') node.core.step({ kind: 'answered', exchange: effect.exchange, message }, now)
+      }
+      this.#wake(node)
+    }
+    // Nobody hears how each announces itself: all of that is known.
+    const sides = new Map(added.map((node, side) => [node, side]))
+    this.partition((node) => sides.get(node) ?? -1)
+    this.run(ANNOUNCED_MS)
+    this.partition(undefined)
+  }
+
+  #core(name: string, address: string, layers: PacketLayers, nowMs: number): PoolCore {
+    const { timing, route, tags = () => ({ dc: 'dc1', role: 'node', id: name }) } = this.#options
+    const pool = route ? 'wan' : 'lan'
     return new PoolCore(
       {
         name,
         address,
         port: PORT,
-        timing: gossipTiming('lan', timing),
+        timing: gossipTiming(pool, timing),
         layers,
-        identity: { pool: 'lan', localName: name, datacenter: 'dc1', nodeId: name },
-        tags: { dc: 'dc1', role: 'node', id: name },
-        streamPingAllowed: () => true,
+        identity: { pool, localName: name, datacenter: 'dc1', nodeId: name },
+        tags: tags(name),
+        streamPingAllowed: () => pool === 'lan',
       },
-      { random: seededRandom(this.random.int(2 ** 31)), nowMs: this.clock.nowMs() },
+      { random: seededRandom(this.random.int(2 ** 31)), nowMs },
     )
   }
 
@@ -89,7 +157,7 @@ export class GossipNetwork {
   /** The same name and address with nothing remembered. */
   restart(name: string): SimNode {
     const node = this.get(name)
-    node.core = this.#core(name, node.address, node.layers)
+    node.core = this.#core(name, node.address, node.layers, this.#nowMs(node))
     node.alive = true
     this.#step(node, (core, now) => core.step({ kind: 'tick' }, now))
     return node
@@ -141,9 +209,17 @@ export class GossipNetwork {
     })
   }
 
+  /** The monotonic time of a node, whose zero means nothing. */
+  #nowMs(node: SimNode): number {
+    return this.clock.nowMs() * node.clockRate
+  }
+
   #step(node: SimNode, run: (core: PoolCore, nowMs: number) => readonly PoolEffect[]): void {
     if (!node.alive) return
-    for (const effect of run(node.core, this.clock.nowMs())) this.#carryOut(node, effect)
+    const begunMs = this.onStep ? performance.now() : 0
+    const effects = run(node.core, this.#nowMs(node))
+    this.onStep?.(node, performance.now() - begunMs)
+    for (const effect of effects) this.#carryOut(node, effect)
     this.#wake(node)
   }
 
@@ -151,21 +227,22 @@ export class GossipNetwork {
     const dueMs = node.core.nextDueMs()
     if (dueMs === node.wake?.atMs) return
     node.wake?.timer.cancel()
-    const timer = this.clock.after(dueMs - this.clock.nowMs(), () => {
+    const timer = this.clock.after(dueMs / node.clockRate - this.clock.nowMs() + ROUNDING_MS, () => {
       node.wake = undefined
       this.#step(node, (core, now) => core.step({ kind: 'tick' }, now))
     })
     node.wake = { atMs: dueMs, timer }
   }
 
-  #reach(from: SimNode, address: string): SimNode | undefined {
-    const to = this.#byAddress.get(address)
+  #reach(from: SimNode, at: Destination): SimNode | undefined {
+    const to = this.#options.route ? this.#options.route(from, at) : this.#byAddress.get(at.address)
     if (!to?.alive || (this.#sides && this.#sides(from) !== this.#sides(to))) return undefined
     return to
   }
 
-  #later(task: () => void): void {
-    this.clock.after(MIN_DELAY_MS + this.random.float() * (MAX_DELAY_MS - MIN_DELAY_MS), task)
+  #later(task: () => void, ...ends: readonly (SimNode | undefined)[]): void {
+    const slowMs = ends.reduce((sum, node) => sum + (node?.slowMs ?? 0), 0)
+    this.clock.after(slowMs + MIN_DELAY_MS + this.random.float() * (MAX_DELAY_MS - MIN_DELAY_MS), task)
   }
 
   #carryOut(node: SimNode, effect: PoolEffect): void {
@@ -175,51 +252,60 @@ export class GossipNetwork {
       node.events.push(`${event.type} ${'name' in event ? event.name : about}`)
     } else if (effect.kind === 'send') {
       this.datagrams++
-      const to = this.#reach(node, effect.to.address)
+      this.datagramBytes += effect.bytes.length
+      const to = this.#reach(node, effect.to)
       if (!to || this.random.float() < (this.#options.lossShare ?? 0)) return
       const { bytes } = effect
-      this.#later(() =>
-        this.#step(to, (core, now) => core.step({ kind: 'datagram', bytes, address: node.address, port: PORT }, now)),
-      )
+      const from = { address: node.address, port: PORT }
+      this.#later(() => this.#step(to, (core, now) => core.step({ kind: 'datagram', bytes, ...from }, now)), node, to)
     } else if (effect.kind === 'exchange') this.#exchange(node, effect)
   }
 
-  /** A stream: the request is read by the other core, its answer by ours. */
+  /** A stream: the request is read by the other core, its answer by ours. Both are lost with the process. */
   #exchange(node: SimNode, { exchange, to, bytes }: PoolEffect & { kind: 'exchange' }): void {
-    const target = this.#reach(node, to.address)
-    this.#later(() => {
-      if (!target || !this.#reach(node, to.address)) {
-        const error = 'connect: no route to host'
-        this.#step(node, (core, now) => core.step({ kind: 'failed', exchange, error }, now))
-        return
-      }
-      let answer: Buffer | undefined
-      this.#step(target, (core, now) => {
-        const input = readStream(bytes, target.layers, 'initiator')
-        const request =
-          'message' in input
-            ? ({ kind: 'request', stream: 1, address: node.address, message: input.message } as const)
-            : ({ kind: 'badRequest', stream: 1, address: node.address, ...input } as const)
-        return core.step(request, now).filter((effect) => {
-          if (effect.kind !== 'answer') return true
-          answer = effect.bytes
-          return false
-        })
-      })
-      this.#later(() => this.#answer(node, exchange, answer))
-    })
+    const asker = node.core
+    const target = this.#reach(node, to)
+    this.streamBytes += bytes.length
+    const end = (input: PoolInput) => {
+      if (node.core === asker) this.#step(node, (core, now) => core.step(input, now))
+    }
+    const fail = () => end({ kind: 'failed', exchange, error: 'connect: no route to host' })
+    this.#later(
+      () => {
+        if (!target || this.#reach(node, to) !== target) return fail()
+        const answer = this.#request(target, node.address, bytes)
+        this.streamBytes += answer?.length ?? 0
+        this.#later(
+          () => {
+            if (this.#reach(node, to) !== target) return fail()
+            const read = answer ? readStream(answer, node.layers, 'responder') : { error: 'EOF' }
+            if ('message' in read) end({ kind: 'answered', exchange, message: read.message })
+            else end({ kind: 'failed', exchange, error: read.error })
+          },
+          node,
+          target,
+        )
+      },
+      node,
+      target,
+    )
   }
 
-  #answer(node: SimNode, exchange: number, bytes: Buffer | undefined): void {
-    this.#step(node, (core, now) => {
-      const read = bytes ? readStream(bytes, node.layers, 'responder') : { error: 'EOF' }
-      return core.step(
+  #request(target: SimNode, address: string, bytes: Buffer): Buffer | undefined {
+    let answer: Buffer | undefined
+    this.#step(target, (core, now) => {
+      const read = readStream(bytes, target.layers, 'initiator')
+      const request: PoolInput =
         'message' in read
-          ? { kind: 'answered', exchange, message: read.message }
-          : { kind: 'failed', exchange, error: read.error },
-        now,
-      )
+          ? { kind: 'request', stream: 1, address, message: read.message }
+          : { kind: 'badRequest', stream: 1, address, ...read }
+      return core.step(request, now).filter((effect) => {
+        if (effect.kind !== 'answer') return true
+        answer = effect.bytes
+        return false
+      })
     })
+    return answer
   }
 }
 

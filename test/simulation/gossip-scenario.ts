@@ -1,0 +1,190 @@
+/**
+ * One small pool to which a seed does what happens to pools: lost datagrams, partitions, slow members and clocks, restarts, members
+ * that leave and return, keys that rotate. Once there is peace, all of them must find each other again, and stay.
+ */
+import assert from 'node:assert/strict'
+import { seededRandom } from '#base'
+import { gossipKey, Keyring } from '#gossip'
+import { GossipNetwork, type SimNode } from './gossip-network.ts'
+
+const MIN_MEMBERS = 5
+const MAX_MEMBERS = 30
+const FAULTS = 8
+const MAX_FAULT_MS = 10_000
+const JOIN_RETRY_MS = 1_000
+/** Time that a pool has to agree once nothing hinders it any more. */
+const SETTLED_MS = 90_000
+const CALM_MS = 10_000
+/** Members that pass on copies of each answer, as operators ask for where datagrams are lost. */
+const RELAY_FACTOR = 5
+/** Several times a minute what else happens every minute or two, so that a seed takes moments. */
+const TIMING = { pushPullIntervalMs: 10_000, reconnectIntervalMs: 3_000 }
+
+export class GossipScenario {
+  readonly #network: GossipNetwork
+  readonly #random
+  readonly #log: (text: string) => void
+  readonly #keyring: boolean
+
+  /** @param log - is told all that is done to the pool */
+  constructor(seed: number, log: (text: string) => void) {
+    this.#random = seededRandom(seed)
+    this.#keyring = this.#random.float() < 0.3
+    const lossShare = this.#random.float() < 0.5 ? 0 : this.#random.float() * 0.15
+    const keyring = () => new Keyring([gossipKey(Buffer.alloc(16, 1))])
+    this.#network = new GossipNetwork({ seed, lossShare, timing: TIMING, ...(this.#keyring && { keyring }) })
+    this.#log = (text) => log(`${(this.#network.clock.nowMs() / 1000).toFixed(1).padStart(6)} s  ${text}`)
+    this.#log(`${Math.round(lossShare * 100)} % of all datagrams are lost`)
+  }
+
+  /** @throws AssertionError that says what did not come true */
+  run(): void {
+    const network = this.#network
+    // Small pools are likelier: their seeds are quicker, and there a single member matters more.
+    const size = MIN_MEMBERS + Math.floor(this.#random.float() ** 2 * (MAX_MEMBERS - MIN_MEMBERS + 1))
+    for (let index = 1; index <= size; index++) {
+      const node = network.add(`n${index}`)
+      node.clockRate = 0.95 + this.#random.float() * 0.1
+      if (index > 1) this.#join(node)
+      network.run(this.#random.int(200))
+    }
+    this.#log(`${size} members have started`)
+    this.#settle('after the start')
+    for (let fault = 0; fault < FAULTS; fault++) {
+      this.#hurt()
+      network.run(this.#random.int(MAX_FAULT_MS))
+    }
+    this.#heal()
+    this.#settle('after the faults')
+    this.#calm()
+    this.#tellAll()
+    if (this.#keyring) this.#rotate()
+  }
+
+  /** Tries until somebody has answered, as agents do. */
+  #join(node: SimNode): void {
+    const others = this.#network.living().filter((other) => other !== node)
+    const target = others[this.#random.int(others.length)]
+    if (!node.alive || !target) return
+    const { core } = node
+    const to = [{ name: '', address: target.address, port: 8301 }]
+    this.#network.act(node.name, (asker) =>
+      asker.join(to, true, ({ joined }) => {
+        if (joined > 0) return
+        this.#network.clock.after(JOIN_RETRY_MS, () => {
+          if (node.core === core) this.#join(node)
+        })
+      }),
+    )
+  }
+
+  #hurt(): void {
+    const network = this.#network
+    const all = [...network.nodes.values()]
+    const node = all[this.#random.int(all.length)]!
+    const chance = this.#random.float()
+    if (!node.alive) this.#restart(node)
+    else if (chance < 0.25) {
+      this.#log(`${node.name} is killed`)
+      network.kill(node.name)
+    } else if (chance < 0.35) {
+      this.#log(`${node.name} is killed and starts again at once`)
+      network.kill(node.name)
+      this.#restart(node)
+    } else if (chance < 0.5) {
+      this.#log(`${node.name} leaves`)
+      const { core } = node
+      network.act(node.name, (leaving) =>
+        leaving.leave(() => {
+          if (node.core === core) node.alive = false
+        }),
+      )
+    } else if (chance < 0.65) {
+      node.slowMs = this.#random.int(2_000)
+      this.#log(`${node.name} is slow: ${node.slowMs} ms`)
+    } else if (chance < 0.9) {
+      const side = new Map(all.map(({ name }) => [name, this.#random.int(2)]))
+      const apart = all.filter(({ name }) => side.get(name) === 1).map(({ name }) => name)
+      this.#log(`the network splits: ${apart.join(' ')} are apart`)
+      network.partition(({ name }) => side.get(name) ?? 0)
+    } else {
+      this.#log('the network is whole again')
+      network.partition(undefined)
+    }
+  }
+
+  #restart(node: SimNode): void {
+    this.#log(`${node.name} starts`)
+    this.#network.restart(node.name)
+    this.#join(node)
+  }
+
+  /** What is dead stays dead, unless nobody would be left. */
+  #heal(): void {
+    const network = this.#network
+    this.#log('peace')
+    network.partition(undefined)
+    for (const node of network.nodes.values()) {
+      node.slowMs = 0
+      if (!node.alive && this.#random.float() < 0.7) this.#restart(node)
+    }
+  }
+
+  /** Names of living members that a living one misses, as "who: whom". */
+  #missing(): string[] {
+    const living = this.#network.living()
+    return living.flatMap(({ name, core }) => {
+      const seen = new Map(core.members().map((member) => [member.name, member.status]))
+      const wrong = living.filter((other) => seen.get(other.name) !== 'alive')
+      return wrong.length === 0 ? [] : [`${name}: ${wrong.map((w) => `${w.name} ${seen.get(w.name)}`).join(', ')}`]
+    })
+  }
+
+  #settle(when: string): void {
+    this.#network.runUntil(() => this.#missing().length === 0, SETTLED_MS)
+    assert.deepEqual(this.#missing(), [], `${when}, members that live are not seen as alive`)
+    this.#log(`all agree ${when}`)
+  }
+
+  #calm(): void {
+    this.#network.run(CALM_MS)
+    assert.deepEqual(this.#missing(), [], 'members are lost again while nothing happens')
+  }
+
+  #tellAll(): void {
+    const living = this.#network.living()
+    const told = () => living.map(({ events }) => events.filter((event) => event === 'user deploy').length)
+    this.#log(`${living[0]?.name} tells all of a user event`)
+    this.#network.act(living[0]?.name ?? '', (core) => core.userEvent('deploy', Buffer.from('v2'), true))
+    this.#network.runUntil(() => told().every((times) => times > 0), SETTLED_MS)
+    assert.deepEqual([...new Set(told())], [1], 'a user event reaches each member once')
+  }
+
+  /** As an operator does it: each step until all have answered. */
+  #rotate(): void {
+    const [asker] = this.#network.living()
+    const key = Buffer.alloc(32, 2)
+    const steps = [
+      ['install-key', key],
+      ['use-key', key],
+      ['remove-key', Buffer.alloc(16, 1)],
+    ] as const
+    for (const [operation, bytes] of steps) {
+      let isDone = false
+      const ask = () =>
+        this.#network.act(asker?.name ?? '', (core) =>
+          core.keys(operation, bytes, RELAY_FACTOR, ({ numResponses, numNodes }) => {
+            if (numResponses === numNodes) isDone = true
+            else ask()
+          }),
+        )
+      this.#log(operation)
+      ask()
+      assert.ok(
+        this.#network.runUntil(() => isDone, SETTLED_MS),
+        `${operation} is answered by all`,
+      )
+    }
+    this.#calm()
+  }
+}

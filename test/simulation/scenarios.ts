@@ -1,0 +1,27 @@
+/**
+ * What a seed stands for: all scenarios, one after the other, and what did not come true in them.
+ */
+import { messageOf } from '#base'
+import { FederationScenario } from './federation-scenario.ts'
+import { GossipScenario } from './gossip-scenario.ts'
+
+const SCENARIOS = { gossip: GossipScenario, federation: FederationScenario } as const
+
+export interface Failure {
+  readonly seed: number
+  readonly scenario: string
+  readonly reason: string
+}
+
+/** @param log - is told all that chance does */
+export async function simulate(seed: number, log: (line: string) => void = () => {}): Promise<Failure | undefined> {
+  for (const [scenario, Scenario] of Object.entries(SCENARIOS)) {
+    log(`${scenario}:`)
+    try {
+      await new Scenario(seed, log).run()
+    } catch (thrown) {
+      return { seed, scenario, reason: messageOf(thrown) }
+    }
+  }
+  return undefined
+}

@@ -1,0 +1,12 @@
+/**
+ * A few seeds of the scenarios that `npm run simulate` runs by the thousand, and those that once found a fault.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { simulate } from './scenarios.ts'
+
+const SEEDS = [1, 2, 3, 4, 5, 6]
+
+test('pools and federations find themselves again after what chance does to them', async () => {
+  for (const seed of SEEDS) assert.equal(await simulate(seed), undefined, `npm run simulate -- --seed ${seed}`)
+})
