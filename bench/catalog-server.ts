@@ -5,8 +5,11 @@
  * Told what to do by messages from the parent; answers with the CPU time this process has used.
  */
 import { createSocket } from 'node:dgram'
+import { mkdtempSync } from 'node:fs'
 import { createServer, type ServerResponse } from 'node:http'
-import { type AgentPort, DnsServer, httpApi } from '#api'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type AgentPort, DnsServer, httpApi, Readers } from '#api'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { DirEntry, HealthCheck, KVSRequest, NodeService, RegisterRequest } from '#codec'
 import { catalog, Endpoints, kvs, NO_ACLS, type Router } from '#endpoints'
@@ -30,6 +33,8 @@ export type Command =
   | { readonly kind: 'change'; readonly service: string; readonly port: number }
   /** Sends the canned answer to everyone who is parked at the bare server. */
   | { readonly kind: 'release' }
+  /** Opens the API and DNS once more, with so many threads that answer beside the main one. */
+  | { readonly kind: 'share'; readonly readers: number }
   /** What the bare UDP server is to send, but for the ID. */
   | { readonly kind: 'datagram'; readonly hex: string }
 
@@ -45,6 +50,7 @@ export type Report =
     }
   | { readonly kind: 'cpu'; readonly cpuUs: number; readonly rssBytes: number }
   | { readonly kind: 'waiting'; readonly count: number }
+  | { readonly kind: 'shared'; readonly api: number; readonly dns: number }
   | { readonly kind: 'done' }
 
 function tell(report: Report): void {
@@ -224,12 +230,29 @@ async function main(): Promise<void> {
   const api = httpApi({ ...base, agent: noAgent(), maxConnectionsPerClient: 0, limits })
   const guardedApi = httpApi({ ...base, endpoints: guarded, agent: noAgent(), maxConnectionsPerClient: 0, limits })
   const dns = new DnsServer(base)
+  const local = { host: '127.0.0.1', port: 0 }
+  const share = async (count: number): Promise<Report> => {
+    const shared = { ...base, isShared: true }
+    const http = httpApi({ ...shared, agent: noAgent(), maxConnectionsPerClient: 0, limits })
+    const names = new DnsServer(shared)
+    const ports = { api: (await http.listen(local)).port, dns: (await names.listen(local)).port }
+    const readers = new Readers({
+      ...base,
+      http,
+      dns: names,
+      directory: mkdtempSync(join(tmpdir(), 'hanse-bench-')),
+      contact: () => endpoints.contact(),
+      staleMs: () => 0,
+      handshakeTimeoutMs: 5_000,
+    })
+    if (count > 0) await readers.start(count)
+    return { kind: 'shared', ...ports }
+  }
   const bare = new BareServer()
   let datagram: Buffer = Buffer.alloc(64)
   bare.server.keepAliveTimeout = 120_000
   await new Promise<void>((resolve) => bare.server.listen({ host: '127.0.0.1', port: 0, backlog: 1024 }, resolve))
   const bound = bare.server.address()
-  const local = { host: '127.0.0.1', port: 0 }
   process.on('message', (command: Command) => {
     switch (command.kind) {
       case 'cpu': {
@@ -239,6 +262,9 @@ async function main(): Promise<void> {
       }
       case 'waiting':
         tell({ kind: 'waiting', count: endpoints.places.taken + guarded.places.taken + bare.waiting })
+        return
+      case 'share':
+        void share(command.readers).then(tell)
         return
       case 'canned':
         bare.headers = [...command.headers]

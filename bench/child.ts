@@ -27,6 +27,10 @@ export class Child {
     return new Child(child, report)
   }
 
+  get pid(): number {
+    return this.#process.pid ?? 0
+  }
+
   async command(command: Command): Promise<Report> {
     const answer = next(this.#process)
     this.#process.send(command)

@@ -18,7 +18,7 @@ const TYPE_A = 1
 const TYPE_SRV = 33
 
 /** A question with EDNS of 1232 bytes, as resolvers send it. */
-function query(name: string, type: number): Buffer {
+export function query(name: string, type: number): Buffer {
   const labels = name.split('.').map((label) => Buffer.concat([Buffer.from([label.length]), Buffer.from(label)]))
   const tail = Buffer.from([0, 0, type, 0, 1, 0, 0, 41, 0x04, 0xd0, 0, 0, 0, 0, 0, 0])
   const header = Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 1])
@@ -41,7 +41,7 @@ async function one(port: number, message: Buffer): Promise<Buffer> {
 }
 
 /** Keeps some questions under way until the time is over. @returns how many answers came */
-async function load(port: number, message: Buffer, runMs: number): Promise<number> {
+export async function load(port: number, message: Buffer, runMs: number, inFlight = IN_FLIGHT): Promise<number> {
   const socket = await bound()
   let answers = 0
   let lastMs = performance.now()
@@ -49,7 +49,7 @@ async function load(port: number, message: Buffer, runMs: number): Promise<numbe
   await new Promise<void>((resolve) => {
     const end = performance.now() + runMs
     const lost = setInterval(() => {
-      if (performance.now() - lastMs > LOST_MS) for (let n = 0; n < IN_FLIGHT; n++) send()
+      if (performance.now() - lastMs > LOST_MS) for (let n = 0; n < inFlight; n++) send()
     }, LOST_MS)
     socket.on('message', () => {
       answers++
@@ -61,7 +61,7 @@ async function load(port: number, message: Buffer, runMs: number): Promise<numbe
       clearInterval(lost)
       resolve()
     })
-    for (let n = 0; n < IN_FLIGHT; n++) send()
+    for (let n = 0; n < inFlight; n++) send()
   })
   socket.close()
   return answers

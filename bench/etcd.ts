@@ -18,13 +18,12 @@ import { Servers } from '../test/etcd/servers.ts'
 import { EtcdCluster } from '../test/support/etcd.ts'
 import { median } from './child.ts'
 import { type Order, putThrough } from './etcd-writers.ts'
-import { load, openFor, requestBytes } from './http-load.ts'
+import { load, openFor, PUT_BYTES, putOf } from './http-load.ts'
 import { type BenchResult, benchResult, type Goal } from './result.ts'
 
 const NAMES = ['s1', 's2', 's3']
 const WRITERS = 64
 const FEW_WRITERS = [3, 12]
-const VALUE_BYTES = 300
 /**
  * Servers are measured as they are in operation: with their code compiled. With seven processes on two cores that takes
  * so long; after half of it writes are still a fifth slower.
@@ -48,7 +47,7 @@ function byPlaces(place: (at: number, order: Order) => Promise<number>): Putting
   return async (writers, runMs) => {
     const begin = performance.now()
     const counts = await Promise.all(
-      shares(writers).map((share, at) => place(at, { writers: share, runMs, valueBytes: VALUE_BYTES })),
+      shares(writers).map((share, at) => place(at, { writers: share, runMs, valueBytes: PUT_BYTES })),
     )
     return (counts.reduce((sum, count) => sum + count, 0) * 1_000) / (performance.now() - begin)
   }
@@ -75,18 +74,6 @@ function inThreeProcesses(endpoints: readonly string[]): { put: Putting; stop: (
     return Number((await answered)?.[0])
   }
   return { put: byPlaces(place), stop: () => children.map((child) => child.disconnect()) }
-}
-
-/** Puts of a writer, each of another value: what is there already would not be written. */
-function putOf(writer: number): () => Buffer {
-  const value = Buffer.alloc(VALUE_BYTES, 'x')
-  const request = requestBytes('PUT', `/v1/kv/key/${writer}`, value)
-  const at = request.length - VALUE_BYTES
-  let count = 0
-  return () => {
-    request.writeUInt32BE(count++, at)
-    return request
-  }
 }
 
 async function throughServers(servers: Servers, writers: number, runMs: number): Promise<number> {

@@ -12,7 +12,7 @@ const LENGTH_SMALL = Buffer.from('\r\ncontent-length: ')
 const [ZERO = 0, NINE = 0] = Buffer.from('09')
 
 /** What is asked: the same each time, or another thing each time. */
-type Question = Buffer | (() => Buffer)
+export type Question = Buffer | (() => Buffer)
 
 export class Connection {
   readonly #socket: Socket
@@ -74,6 +74,20 @@ export function requestBytes(method: string, path: string, body: Buffer = Buffer
   const length = body.length === 0 ? '' : `Content-Length: ${body.length}\r\n`
   const head = `${method} ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nUser-Agent: bench\r\n${length}\r\n`
   return Buffer.concat([Buffer.from(head), body])
+}
+
+/** The size of the values that writers put. */
+export const PUT_BYTES = 300
+
+/** Puts of a writer to its own key, each of another value: what is there already would not be written. */
+export function putOf(writer: number): () => Buffer {
+  const request = requestBytes('PUT', `/v1/kv/key/${writer}`, Buffer.alloc(PUT_BYTES, 'x'))
+  const at = request.length - PUT_BYTES
+  let count = 0
+  return () => {
+    request.writeUInt32BE(count++, at)
+    return request
+  }
 }
 
 /** Opens connections to a port on loopback that all get a path. */

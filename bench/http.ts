@@ -17,10 +17,10 @@ const WATCHERS = 5000
 const WATCHED = 'service-001'
 
 const QUESTIONS = [
-  { name: 'health/service, 25 instances', path: '/v1/health/service/service-100', ratioAtMost: 1.5 },
-  { name: 'health/service, 500 instances', path: '/v1/health/service/service-000', ratioAtMost: 1.5 },
-  { name: 'catalog/services, 200 services', path: '/v1/catalog/services', ratioAtMost: 1.5 },
-  { name: 'kv, one key', path: '/v1/kv/x', ratioAtMost: 2 },
+  { name: 'health/service, 25 instances', path: '/v1/health/service/service-100', ratioAtMost: 0.8 },
+  { name: 'health/service, 500 instances', path: '/v1/health/service/service-000', ratioAtMost: 1 },
+  { name: 'catalog/services, 200 services', path: '/v1/catalog/services', ratioAtMost: 0.8 },
+  { name: 'kv, one key', path: '/v1/kv/x', ratioAtMost: 0.6 },
 ] as const
 
 interface Sample {
@@ -69,21 +69,6 @@ async function question(child: Child, { name, path, ratioAtMost }: (typeof QUEST
   for (const connection of [...ours, ...bare]) connection.close()
   const what = `CPU of GET ${name}; bare: node:http, same bytes`
   return benchResult(what, 'µs', median(costs.ours), median(costs.bare), { ratioAtMost })
-}
-
-/** What it saves to keep how a URL is answered. A URL that holds a token, be it an empty one, is read anew each time. */
-async function keptPlan(child: Child): Promise<BenchResult> {
-  const { name, path } = QUESTIONS[0]
-  const kept = await open(child.ports.api, path, CONNECTIONS)
-  const read = await open(child.ports.api, `${path}?token=`, CONNECTIONS)
-  const costs = { kept: [] as number[], read: [] as number[] }
-  for (let round = 0; round < ROUNDS; round++) {
-    costs.read.push(await costOf(child, read, RUN_MS))
-    costs.kept.push(await costOf(child, kept, RUN_MS))
-  }
-  for (const connection of [...kept, ...read]) connection.close()
-  const what = `CPU of GET ${name}; the same where the URL is read anew each time`
-  return benchResult(what, 'µs', median(costs.kept), median(costs.read), { ratioAtMost: 0.9 })
 }
 
 /** Parks all connections, wakes them, and waits for the last answer. */
@@ -146,7 +131,6 @@ export async function run(): Promise<BenchResult[]> {
   try {
     const results: BenchResult[] = []
     for (const each of QUESTIONS) results.push(await question(child, each))
-    results.push(await keptPlan(child))
     results.push(...(await watchers(child, child.ports.api, '', 1.5)))
     results.push(...(await watchers(child, child.ports.guarded, ', with access control', 1.8)))
     return results

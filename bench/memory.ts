@@ -1,41 +1,36 @@
 /**
  * What a server weighs: resident memory of `hanse agent` and all its children, idle and with the catalog of 5,500
  * instances; and idle after the first start ever, when nothing of the program has been compiled yet and the compiler stays
- * in memory. Likewise a mesh gateway and a sidecar, idle.
+ * in memory. Likewise a mesh gateway and a sidecar, idle. And what is the server's own of it, once the runtime has given
+ * back what only the start needed.
  *
  * Yardstick: an empty Node process. With the first HTTP request that it sends it weighs 50 MB, which is the goal for a whole
  * proxy: most of that is the part of Node's own program that it uses, and all processes of a machine share it.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePort, ServerProcess } from '../test/e2e-agent/server-process.ts'
 import { HANSE, Programs } from '../test/support/programs.ts'
 import { fillServer } from './fill-server.ts'
+import { memoryOf, residentOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
 /** Long enough for the timers of the first seconds, and for what the start left to be collected. */
 const SETTLE_MS = 5_000
+/** Until the garbage of the start is collected. */
+const REST_MS = 35_000
 const IDLE_GOAL_MB = 110
+const OWN_GOAL_MB = 45
 const PROXY_GOAL_MB = 50
 const KB_PER_MB = 1024
 
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms))
 
-function childrenOf(pid: number): readonly number[] {
-  const tasks = `/proc/${pid}/task`
-  return readdirSync(tasks).flatMap((task) =>
-    readFileSync(`${tasks}/${task}/children`, 'utf8').trim().split(' ').filter(Boolean).map(Number),
-  )
-}
-
-/** Resident memory of a process and all below it, in MB. */
-function residentMb(pid: number): number {
-  const own = Number(/^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / KB_PER_MB
-  return childrenOf(pid).reduce((sum, child) => sum + residentMb(child), own)
-}
+const residentMb = (pid: number) => residentOf(pid) / KB_PER_MB ** 2
+const anonymousMb = (pid: number) => memoryOf(pid) / KB_PER_MB ** 2
 
 async function bareNode(): Promise<ChildProcess> {
   const program = "console.log('up'); setInterval(() => {}, 1e6)"
@@ -72,11 +67,11 @@ async function proxiesMb(): Promise<{ readonly gateway: number; readonly sidecar
 }
 
 /** Idle, with a compile cache that is empty at the first start and full at the second. */
-async function idleMb(cache: string): Promise<number> {
+async function idleMb(cache: string, settleMs = SETTLE_MS, mbOf = residentMb): Promise<number> {
   const server = await ServerProcess.start({}, { XDG_CACHE_HOME: cache })
   try {
-    await sleep(SETTLE_MS)
-    return residentMb(server.pid)
+    await sleep(settleMs)
+    return mbOf(server.pid)
   } finally {
     await server.stop()
   }
@@ -99,6 +94,7 @@ export async function run(): Promise<readonly BenchResult[]> {
   try {
     const firstMb = await idleMb(cache)
     const laterMb = await idleMb(cache)
+    const ownMb = await idleMb(cache, REST_MS, anonymousMb)
     const bareMb = residentMb(bare.pid ?? 0)
     const what = 'resident memory of a server'
     const yardstick = 'bare: an empty Node process'
@@ -107,6 +103,9 @@ export async function run(): Promise<readonly BenchResult[]> {
     return [
       benchResult(`${what}, idle; ${yardstick}`, 'MB', laterMb, bareMb, { valueAtMost: IDLE_GOAL_MB }),
       benchResult(`${what}, idle after the first start ever; ${yardstick}`, 'MB', firstMb, bareMb),
+      benchResult(`anonymous memory of a server at rest; ${yardstick}`, 'MB', ownMb, anonymousMb(bare.pid ?? 0), {
+        valueAtMost: OWN_GOAL_MB,
+      }),
       benchResult(`resident memory of a mesh gateway, idle; ${yardstick}`, 'MB', proxies.gateway, bareMb, proxyGoal),
       benchResult(`resident memory of a sidecar, idle; ${yardstick}`, 'MB', proxies.sidecar, bareMb, proxyGoal),
       benchResult(`${what}, 5,500 instances; ${yardstick}`, 'MB', await filledMb(), bareMb),

@@ -1,12 +1,25 @@
 /**
  * What benchmarks answered, as text for a terminal and as Markdown to keep.
  */
+import { readFileSync } from 'node:fs'
 import { type BenchResult, type Goal, isReached } from './result.ts'
+
+/** Where results are kept. */
+export const FOLDER = new URL('./results/', import.meta.url)
 
 /** By name of the benchmark. `machine` says what measured it, without its name. */
 export type Results = Readonly<
   Record<string, { readonly machine: string; readonly day: string; readonly results: readonly BenchResult[] }>
 >
+
+/** What earlier runs left; nothing where there is no file yet. */
+export function keptResults(): Results {
+  try {
+    return JSON.parse(readFileSync(new URL('latest.json', FOLDER), 'utf8'))
+  } catch {
+    return {}
+  }
+}
 
 function goalText(goal: Goal | undefined, unit: string): string {
   if (goal === undefined) return ''

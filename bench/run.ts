@@ -4,22 +4,28 @@
  *
  * One that is not reached is marked and fails nothing: the machine may be busy. One that throws fails the run.
  */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os'
-import { asMarkdown, asText, type Results } from './report.ts'
+import { asMarkdown, asText, FOLDER, keptResults, type Results } from './report.ts'
 import type { BenchResult } from './result.ts'
 
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonly BenchResult[]> }>>> = {
   http: () => import('./http.ts'),
   dns: () => import('./dns.ts'),
+  readers: () => import('./readers.ts'),
   gossip: () => import('./gossip.ts'),
+  simulation: () => import('./simulation.ts'),
   start: () => import('./start.ts'),
   memory: () => import('./memory.ts'),
   state: () => import('./state.ts'),
   store: () => import('./store.ts'),
+  scale: () => import('./scale.ts'),
+  writes: () => import('./writes.ts'),
   etcd: () => import('./etcd.ts'),
+  idle: () => import('./idle.ts'),
   xds: () => import('./xds.ts'),
   envoy: () => import('./envoy.ts'),
+  gateway: () => import('./gateway.ts'),
   pods: () => import('./pods.ts'),
   'kube-1': async () => ({ run: (await import('./kube.ts')).runWithOneServer }),
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),
@@ -31,7 +37,6 @@ const IN_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh']
 const { buildRelease }: { buildRelease(): Promise<string> } = await import(
   new URL('../scripts/build.mjs', import.meta.url).href
 )
-const FOLDER = new URL('./results/', import.meta.url)
 
 /** What measures, and its load average just before. */
 function machine(): string {
@@ -39,15 +44,6 @@ function machine(): string {
   const memoryGb = Math.round(totalmem() / 2 ** 30)
   const system = `${platform()} ${release().split('-')[0]} ${arch()}`
   return `${cpus().length} × ${model}, ${memoryGb} GB, ${system}, Node ${process.versions.node}, load before ${loadavg()[0]?.toFixed(1)}`
-}
-
-/** What earlier runs left; nothing where there is no file yet. */
-function earlier(): Results {
-  try {
-    return JSON.parse(readFileSync(new URL('latest.json', FOLDER), 'utf8'))
-  } catch {
-    return {}
-  }
 }
 
 async function main(names: readonly string[]): Promise<number> {
@@ -73,7 +69,7 @@ async function main(names: readonly string[]): Promise<number> {
       process.stdout.write(`  FAILED: ${error instanceof Error ? error.stack : String(error)}\n`)
     }
   }
-  const all = { ...earlier(), ...fresh }
+  const all = { ...keptResults(), ...fresh }
   const inOrder = Object.fromEntries(Object.keys(BENCHMARKS).flatMap((name) => (all[name] ? [[name, all[name]]] : [])))
   mkdirSync(FOLDER, { recursive: true })
   writeFileSync(new URL('latest.json', FOLDER), `${JSON.stringify(inOrder, undefined, 2)}\n`)

@@ -12,7 +12,7 @@ import { Metrics, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
 import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
-import { ConnectedProxies, ResourceEncoder, serveDelta } from '#xds'
+import { ConnectedProxies, loadAnswers } from '#xds'
 import { type Datacenter, federation } from '../src/endpoints/datacenters-fixture.ts'
 import { rulesetsOf } from '../src/rulesets/rulesets-fixture.ts'
 import { EnvoyStream, extensionsOf } from '../src/xds/envoy-fixture.ts'
@@ -44,6 +44,7 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
     tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
   })
   const { proxies: rulesets } = rulesetsOf(datacenter)
+  const { ResourceEncoder, serveDelta } = await loadAnswers()
   const encoder = ResourceEncoder.load()
   const proxies = new ConnectedProxies({ clock: systemClock, metrics: new Metrics() })
   const dependencies = { rulesets, proxies, encoder: () => encoder, clock: systemClock, log: silentLogger }

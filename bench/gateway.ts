@@ -1,0 +1,144 @@
+/**
+ * What the mesh gateway costs: CPU for each GB that it passes on, and for each new connection, from the client's hello to the end.
+ *
+ * Yardstick: HAProxy, which reads the server name and passes bytes on as the gateway does, with one thread and else as it is: it does
+ * not have the kernel splice connections. Both lead to the same server and are loaded in turn. Needs HANSE_HAPROXY, the path of an
+ * HAProxy.
+ *
+ * The goal for new connections is below what node:net allows: two of its sockets that do nothing but pass bytes on take 1.6 times the
+ * CPU of HAProxy, more than half of it in the kernel. The rest of the gateway's goes into limits, counters and time limits.
+ * What is left to save per GB are runs of the garbage collector over the whole heap, for the memory that node:net takes for each read.
+ */
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { freePorts } from '#local'
+import { ServerProcess } from '../test/e2e-agent/server-process.ts'
+import { eventually } from '../test/support/eventually.ts'
+import { HANSE, type Program, Programs } from '../test/support/programs.ts'
+import { median } from './child.ts'
+import type { Order } from './gateway-ends.ts'
+import { cpuUsOf } from './process-use.ts'
+import { type BenchResult, benchResult } from './result.ts'
+
+const HAPROXY = process.env.HANSE_HAPROXY
+const LOOPBACK = '127.0.0.1'
+const ROUNDS = 9
+const GB = 1e9
+/** Of one round; and before all of them, since a gateway that has run for a while has its code compiled. */
+const LOADS = { bytes: GB / 2, connections: 2_000 } as const
+const WARM = { bytes: GB / 2, connections: 15_000 } as const
+
+const haproxyConfig = (port: number, servername: string, to: number) => `
+global
+  nbthread 1
+  maxconn 8192
+defaults
+  mode tcp
+  timeout connect 5s
+  timeout client 1m
+  timeout server 1m
+frontend in
+  bind ${LOOPBACK}:${port}
+  tcp-request inspect-delay 5s
+  tcp-request content accept if { req.ssl_hello_type 1 }
+  use_backend service if { req.ssl_sni -i ${servername} }
+backend service
+  server one ${LOOPBACK}:${to}
+`
+
+/** Starts one of the ends. @returns it with its first message */
+async function end(role: string): Promise<{ readonly child: ChildProcess; readonly said: number }> {
+  const child = fork(new URL('./gateway-ends.ts', import.meta.url), [role])
+  const [said] = await once(child, 'message')
+  return { child, said }
+}
+
+/** Registers what the server end is for the mesh: a sidecar of a service. @returns the name by which gateways know it */
+async function register(server: ServerProcess, port: number): Promise<string> {
+  const Service = {
+    ...{ Kind: 'connect-proxy', Service: 'api-sidecar-proxy', Port: port },
+    Proxy: { DestinationServiceName: 'api' },
+  }
+  const body = JSON.stringify({ Node: 'n1', Address: LOOPBACK, Service })
+  await server.ask('PUT', '/v1/catalog/register', { body })
+  const { TrustDomain } = JSON.parse((await server.ask('GET', '/v1/connect/ca/roots')).text)
+  return `api.default.dc1.internal.${TrustDomain}`
+}
+
+export async function run(): Promise<readonly BenchResult[]> {
+  if (!HAPROXY) throw new Error('HANSE_HAPROXY has to be the path of an HAProxy')
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
+  const programs = new Programs()
+  const server = await ServerProcess.start({ connect: { enabled: true } })
+  const [ours = 0, bare = 0] = await freePorts(2)
+  const ends = [await end('server'), await end('client')] as const
+  const [{ said: to }, { child: client }] = ends
+  const isGone = once(client, 'exit').then(() => Promise.reject(new Error('the client has ended')))
+  isGone.catch(() => undefined)
+  try {
+    const servername = await register(server, to)
+    const config = join(folder, 'haproxy.cfg')
+    writeFileSync(config, haproxyConfig(bare, servername, to))
+    const address = `-http-addr=${LOOPBACK}:${server.httpPort}`
+    const proxies = [
+      {
+        port: ours,
+        program: programs.start('gateway', [
+          ...[HANSE, 'connect', 'proxy', address, '-gateway=mesh', `-address=${LOOPBACK}:${ours}`],
+        ]),
+      },
+      { port: bare, program: programs.start('haproxy', [HAPROXY, '-db', '-f', config]) },
+    ]
+    for (const { program, port } of proxies) await listening(program, port)
+    /** CPU for one piece of what is asked for. */
+    const cost = async (
+      { program, port }: (typeof proxies)[number],
+      kind: Order['kind'],
+      loads: Readonly<Record<Order['kind'], number>> = LOADS,
+    ) => {
+      const before = cpuUsOf(program.pid)
+      const answer = once(client, 'message')
+      client.send({ kind, count: loads[kind], port, servername } satisfies Order)
+      const [done] = await Promise.race([answer, isGone])
+      return (cpuUsOf(program.pid) - before) / done
+    }
+    const costs = async (kind: Order['kind']): Promise<[number, number]> => {
+      const rounds: number[][] = [[], []]
+      for (const proxy of proxies) await cost(proxy, kind, WARM)
+      for (let round = 0; round < ROUNDS; round++) {
+        for (const [at, proxy] of proxies.entries()) rounds[at]?.push(await cost(proxy, kind))
+      }
+      const [mine = [], theirs = []] = rounds
+      return [median(mine), median(theirs)]
+    }
+    const bytes = await costs('bytes')
+    const connections = await costs('connections')
+    const perGb = (us: number) => (us * GB) / 1_000
+    return [
+      benchResult('CPU of the mesh gateway per GB; bare: HAProxy', 'ms', perGb(bytes[0]), perGb(bytes[1]), {
+        ratioAtMost: 1.2,
+      }),
+      benchResult('CPU of the mesh gateway per new connection; bare: HAProxy', 'µs', ...connections, {
+        ratioAtMost: 1.5,
+      }),
+    ]
+  } finally {
+    for (const { child } of ends) child.kill()
+    await programs.stop()
+    await server.stop()
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+async function listening(program: Program, port: number): Promise<void> {
+  await eventually(`${program.name} listens`, async () => {
+    if (!program.running) throw new Error(`it ended:\n${program.output.slice(-2_000)}`)
+    const socket = connect(port, LOOPBACK)
+    await once(socket, 'connect')
+    socket.destroy()
+  })
+}

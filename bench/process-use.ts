@@ -1,0 +1,45 @@
+/**
+ * What a process and all below it use, as the kernel counts it.
+ */
+import { execFileSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+
+const TICK_US = 1e6 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }))
+const BYTES_PER_KB = 1024
+
+function withChildren(pid: number): readonly number[] {
+  const tasks = `/proc/${pid}/task`
+  const children = readdirSync(tasks).flatMap((task) =>
+    readFileSync(`${tasks}/${task}/children`, 'utf8').trim().split(' ').filter(Boolean).map(Number),
+  )
+  return [pid, ...children.flatMap(withChildren)]
+}
+
+const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0)
+
+/** CPU time of all threads since the start, in microseconds. */
+export function cpuUsOf(pid: number): number {
+  const ticks = withChildren(pid).map((each) => {
+    // The name of the program may have spaces; it ends with the last bracket.
+    const fields = readFileSync(`/proc/${each}/stat`, 'latin1')
+      .replace(/^.*\) /s, '')
+      .split(' ')
+    return Number(fields[11]) + Number(fields[12])
+  })
+  return sum(ticks) * TICK_US
+}
+
+/** Memory that is its own: neither of files nor shared. In bytes. */
+export function memoryOf(pid: number): number {
+  return bytesOf(pid, 'smaps_rollup', /^Anonymous:\s+(\d+) kB$/m)
+}
+
+/** All memory that is resident, that of files too. In bytes. */
+export function residentOf(pid: number): number {
+  return bytesOf(pid, 'status', /^VmRSS:\s+(\d+) kB$/m)
+}
+
+function bytesOf(pid: number, file: string, line: RegExp): number {
+  const kb = withChildren(pid).map((each) => Number(line.exec(readFileSync(`/proc/${each}/${file}`, 'latin1'))?.[1]))
+  return sum(kb) * BYTES_PER_KB
+}

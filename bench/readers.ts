@@ -1,0 +1,71 @@
+/**
+ * What threads are good for that answer reads beside the main one. Every thread that answers gets a tenth of a core, so that the
+ * load is never what is short, and a machine with two cores can tell what more would do.
+ *
+ * Yardstick: the main thread alone, with its tenth.
+ */
+import { Child, median } from './child.ts'
+import { load as loadDns, query } from './dns.ts'
+import { load, open } from './http-load.ts'
+import { type BenchResult, benchResult } from './result.ts'
+import { shareOut } from './thread-shares.ts'
+
+const CONNECTIONS = 512
+const DNS_SOCKETS = 256
+const RUN_MS = 1_000
+const ROUNDS = 3
+const SHARE = 0.1
+const ANSWERING = ['MainThread', 'reader']
+const PATH = '/v1/health/service/service-100'
+const NAME = 'service-100.service.consul'
+const TYPE_A = 1
+
+/** Answers per second. */
+async function rateOf(ask: () => Promise<number>): Promise<number> {
+  const rates: number[] = []
+  await ask()
+  for (let round = 0; round < ROUNDS; round++) {
+    const startMs = performance.now()
+    const answers = await ask()
+    rates.push((answers * 1_000) / (performance.now() - startMs))
+  }
+  return median(rates)
+}
+
+async function rates(readers: number): Promise<{ readonly http: number; readonly dns: number }> {
+  const child = await Child.start()
+  try {
+    const ports = await child.command({ kind: 'share', readers })
+    if (ports.kind !== 'shared') throw new Error('the server did not open its ports')
+    const connections = await open(ports.api, PATH, CONNECTIONS)
+    const free = shareOut(child.pid, ANSWERING, SHARE)
+    const http = await rateOf(() => load(connections, RUN_MS))
+    for (const connection of connections) connection.close()
+    const message = query(NAME, TYPE_A)
+    const dns = await rateOf(async () => {
+      const answers = Array.from({ length: DNS_SOCKETS }, () => loadDns(ports.dns, message, RUN_MS, 1))
+      return (await Promise.all(answers)).reduce((sum, count) => sum + count, 0)
+    })
+    free()
+    return { http, dns }
+  } finally {
+    await child.stop()
+  }
+}
+
+export async function run(): Promise<BenchResult[]> {
+  const alone = await rates(0)
+  const results: BenchResult[] = []
+  for (const [threads, ratioAtLeast] of [
+    [2, 1.8],
+    [4, 3.4],
+  ] as const) {
+    const many = await rates(threads - 1)
+    const by = `by ${threads} threads with a tenth of a core each; by one`
+    results.push(
+      benchResult(`GET health/service, 25 instances, answered ${by}`, '/s', many.http, alone.http, { ratioAtLeast }),
+      benchResult(`DNS questions answered ${by}`, '/s', many.dns, alone.dns, { ratioAtLeast }),
+    )
+  }
+  return results
+}

@@ -1,0 +1,176 @@
+/**
+ * What durable writes cost over HTTP with 64 connections, on one server with its own store: CPU of the whole process for each,
+ * and how many there are per second. Keys, and registrations of an instance with a check: a new one, the same once more, one
+ * whose check says something else.
+ *
+ * Yardstick: bare node:http that commits the same bodies to bare SQLite, all that have come at once (bare-writes.ts). With
+ * HANSE_CONSUL, the path of a Consul, its server is asked the same. All are loaded in turn, several times.
+ */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { ask, freePort, ServerProcess } from '../test/e2e-agent/server-process.ts'
+import { eventually } from '../test/support/eventually.ts'
+import { Programs } from '../test/support/programs.ts'
+import { median } from './child.ts'
+import { load, openFor, putOf, type Question, requestBytes } from './http-load.ts'
+import { cpuUsOf } from './process-use.ts'
+import { type BenchResult, benchResult, type Goal } from './result.ts'
+
+const CONNECTIONS = 64
+const SERVICES = 200
+/** By then a server's code is compiled, however long it takes on a busy machine. */
+const WARM_WRITES = 20_000
+const RUN_MS = 2_000
+const ROUNDS = 3
+
+/** A server that is asked. */
+interface Asked {
+  readonly pid: number
+  readonly port: number
+  stop(): Promise<unknown>
+}
+
+interface Figures {
+  readonly cpuUs: number
+  readonly perSecond: number
+}
+
+/** An instance on a node of its own, with a check. */
+function registration(writer: number, instance: number, output = ''): Buffer {
+  const Node = `node-${writer}-${instance}`
+  const ID = `web-${writer}-${instance}`
+  const body = {
+    Node,
+    Address: '10.0.0.1',
+    Service: { ID, Service: `web-${instance % SERVICES}`, Tags: ['v1', 'primary'], Port: 8000, Meta: { version: '1' } },
+    Check: { CheckID: `service:${ID}`, Name: 'alive', Status: 'passing', ServiceID: ID, Output: output },
+  }
+  return requestBytes('PUT', '/v1/catalog/register', Buffer.from(JSON.stringify(body)))
+}
+
+interface Write {
+  readonly name: string
+  /** What a writer sends. */
+  readonly of: (writer: number) => Question
+  readonly goal: Goal
+}
+
+const WRITES: readonly Write[] = [
+  { name: 'PUT kv', of: putOf, goal: { ratioAtMost: 2.5 } },
+  {
+    name: 'PUT catalog/register, a new instance',
+    of: (writer) => {
+      let count = 0
+      return () => registration(writer, ++count)
+    },
+    goal: { ratioAtMost: 4 },
+  },
+  {
+    name: 'PUT catalog/register, the same again',
+    of: (writer) => registration(writer, 0),
+    goal: { ratioAtMost: 4 },
+  },
+  {
+    name: 'PUT catalog/register, another output of the check',
+    of: (writer) => {
+      let count = 0
+      return () => registration(writer, 0, `answered ${count++}`)
+    },
+    goal: { ratioAtMost: 4 },
+  },
+]
+
+async function startOurs(): Promise<Asked> {
+  const server = await ServerProcess.start()
+  return { pid: server.pid, port: server.httpPort, stop: () => server.stop() }
+}
+
+async function startBare(directory: string): Promise<Asked> {
+  const execArgv = ['--disable-warning=ExperimentalWarning']
+  const child = fork(new URL('./bare-writes.ts', import.meta.url), [join(directory, 'bare.db')], { execArgv })
+  const [port] = await once(child, 'message')
+  const stop = () => {
+    child.disconnect()
+    return once(child, 'exit')
+  }
+  return { pid: child.pid ?? 0, port: Number(port), stop }
+}
+
+async function startConsul(program: string, directory: string): Promise<Asked> {
+  const programs = new Programs()
+  const port = await freePort()
+  const ports = await Promise.all(
+    ['server', 'serf-lan', 'serf-wan'].map(async (of) => `-${of}-port=${await freePort()}`),
+  )
+  const at = ['-bind=127.0.0.1', '-client=127.0.0.1', `-http-port=${port}`, '-dns-port=-1', ...ports]
+  const data = `-data-dir=${join(directory, 'consul')}`
+  const stop = () => programs.stop()
+  const consul = programs.start('Consul', [program, 'agent', '-server', '-bootstrap-expect=1', data, ...at])
+  await eventually('Consul takes writes', async () => {
+    const { status } = await ask(port, 'PUT', '/v1/kv/x', { body: 'x' })
+    if (status !== 200) throw new Error(`it answers ${status}`)
+  }).catch(async (error: unknown) => {
+    await stop()
+    throw error
+  })
+  return { pid: consul.pid, port, stop }
+}
+
+/** Puts load on one server, on connections of its own: servers close those that have nothing to do while others are asked. */
+async function loaded({ pid, port }: Asked, questions: readonly Question[]): Promise<Figures & { count: number }> {
+  const connections = await openFor(port, questions)
+  const [before, begin] = [cpuUsOf(pid), performance.now()]
+  const count = await load(connections, RUN_MS)
+  const perSecond = (count * 1_000) / (performance.now() - begin)
+  const cpuUs = (cpuUsOf(pid) - before) / count
+  for (const connection of connections) connection.close()
+  return { count, cpuUs, perSecond }
+}
+
+/** Loads all servers in turn with one kind of write. @returns the medians of each */
+async function measured(write: Write, servers: readonly Asked[]): Promise<readonly Figures[]> {
+  const all = servers.map((server) => {
+    const questions = Array.from({ length: CONNECTIONS }, (_, writer) => write.of(writer))
+    return { run: () => loaded(server, questions), rounds: [] as Figures[] }
+  })
+  for (const { run } of all) for (let count = 0; count < WARM_WRITES; ) count += (await run()).count
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const { run, rounds } of all) rounds.push(await run())
+  }
+  return all.map(({ rounds }) => ({
+    cpuUs: median(rounds.map(({ cpuUs }) => cpuUs)),
+    perSecond: median(rounds.map(({ perSecond }) => perSecond)),
+  }))
+}
+
+function results({ name, goal }: Write, [ours, bare, consul]: readonly Figures[]): readonly BenchResult[] {
+  if (ours === undefined || bare === undefined) return []
+  const cpu = `CPU of a durable ${name}`
+  const besideBare = benchResult(`${cpu}; bare: node:http and SQLite`, 'µs', ours.cpuUs, bare.cpuUs, goal)
+  if (consul === undefined) return [besideBare]
+  const rateGoal: Goal | undefined = name === 'PUT kv' ? { ratioAtLeast: 2.5 } : undefined
+  return [
+    besideBare,
+    benchResult(`${cpu}; Consul`, 'µs', ours.cpuUs, consul.cpuUs),
+    benchResult(`durable ${name}; Consul`, 'writes/s', ours.perSecond, consul.perSecond, rateGoal),
+  ]
+}
+
+export async function run(): Promise<readonly BenchResult[]> {
+  const directory = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
+  const servers: Asked[] = []
+  try {
+    servers.push(await startOurs(), await startBare(directory))
+    const consul = process.env.HANSE_CONSUL
+    if (consul !== undefined) servers.push(await startConsul(consul, directory))
+    const all: BenchResult[] = []
+    for (const write of WRITES) all.push(...results(write, await measured(write, servers)))
+    return all
+  } finally {
+    for (const server of servers) await server.stop()
+    rmSync(directory, { recursive: true, force: true })
+  }
+}
