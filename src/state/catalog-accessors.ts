@@ -399,7 +399,10 @@ function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'
       if (check.Status === 'critical' && old !== undefined && old.value.Status !== 'critical') {
         endSessionsOfCheck(plan, node.key, key)
       }
-      return plan.put(checks, key, complete(check, node))
+      const changed = plan.put(checks, key, complete(check, node))
+      // It may only seem to be so: another server may have changed it, and the rest of this write would be committed without it.
+      if (!changed) plan.see(checks.recordTopic(key))
+      return changed
     },
     deleteCheck(node, checkId) {
       const { checks } = plan.tables()

@@ -1,0 +1,36 @@
+/** A registration at a server that is behind: all of it holds afterwards, also what seemed to be there already. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { HealthCheck } from '#codec'
+import { openMemory } from '#store'
+import { lagging } from '../../store/lagging-fixture.ts'
+import { type Federation, federation } from '../fixture.ts'
+import { catalog } from '../index.ts'
+
+function register(server: Federation, statuses: Readonly<Record<string, string>>): Promise<unknown> {
+  const Checks = Object.entries(statuses).map(([CheckID, Status]) => HealthCheck.of({ CheckID, Status }))
+  const args = catalog.register.args.of({ Node: 'n1', Address: '192.0.2.1', Checks })
+  return server.of('dc1').endpoints.call(catalog.register, args)
+}
+
+test('a check that another server has just changed is written, though it seems to be as it is registered', async (t) => {
+  const inner = await openMemory()
+  const first = await federation(['dc1'], { engine: inner })
+  await register(first, { disk: 'critical', load: 'passing' })
+  const { engine, committing, letGo } = lagging(inner)
+  const late = await federation(['dc1'], { engine })
+  t.after(async () => {
+    await Promise.all([first.close(), late.close()])
+    await inner.close()
+  })
+  await register(first, { disk: 'passing' })
+  const registering = register(late, { disk: 'critical', load: 'warning' })
+  await committing
+  letGo()
+  await registering
+  const { value: checks } = first.of('dc1').state.read((tx) => tx.checks.ofNode('n1'))
+  assert.deepEqual(
+    checks.map(({ Status }) => Status),
+    ['critical', 'warning'],
+  )
+})
