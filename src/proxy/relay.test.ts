@@ -67,3 +67,36 @@ test('Relay closes one side when the other breaks', async () => {
   await Promise.all([ended, relay.closed])
   called.destroy()
 })
+
+test('Relay passes on the end of a side that has ended while the other was still being connected', {
+  timeout: 10_000,
+}, async () => {
+  const [caller, client] = await pair()
+  caller.end()
+  await once(client, 'end')
+  const [upstream, called] = await pair()
+  const relay = new Relay(client, upstream, systemClock, Buffer.from('question'))
+  after(() => {
+    for (const socket of [caller, client, upstream, called]) socket.destroy()
+  })
+  assert.equal(String(await readSlowly(called)), 'question')
+  called.end('answer')
+  assert.equal(String(await readSlowly(caller)), 'answer')
+  await relay.closed
+})
+
+test('Relay passes on the first bytes and closes both sides where both have ended before', {
+  timeout: 10_000,
+}, async () => {
+  const [caller, client] = await pair()
+  const [upstream, called] = await pair()
+  after(() => {
+    for (const socket of [caller, client, upstream, called]) socket.destroy()
+  })
+  caller.end()
+  called.end()
+  await Promise.all([once(client, 'end'), once(upstream, 'end')])
+  const { closed } = new Relay(client, upstream, systemClock, Buffer.from('question'))
+  assert.equal(String(await readSlowly(called)), 'question')
+  await closed
+})

@@ -90,13 +90,16 @@ export class Relay implements Drainable {
       if (to.writable && !to.write(chunk) && to.writableLength > 0) from.pause()
     })
     to.on('drain', () => from.resume())
-    from.on('end', () => {
+    const onEnd = () => {
       if (to.readableEnded && isWritten(from) && isWritten(to)) {
         // Closing tells the end as well, and takes one step instead of three.
         from.destroy()
         to.destroy()
       } else to.end()
-    })
+    }
+    // Even a paused socket tells its end, and only once: that may have been while the other side was connected.
+    if (from.readableEnded) onEnd()
+    else from.on('end', onEnd)
     from.resume()
   }
 }

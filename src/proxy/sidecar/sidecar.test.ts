@@ -31,6 +31,11 @@ test('a call passes both sidecars in both directions, its half-close included', 
   assert.ok(sent.equals(await call(upstreamPort, sent)))
 })
 
+test('the end of a caller that sends nothing reaches the application', { timeout: 10_000 }, async () => {
+  const { upstreamPort } = await pair()
+  assert.equal((await call(upstreamPort, Buffer.alloc(0))).length, 0)
+})
+
 test('an intention that denies a caller closes its open connections at once, and refuses new ones', async () => {
   const { api, app, apiPort, upstreamPort } = await pair()
   const open = connect({ host: LOOPBACK, port: upstreamPort, allowHalfOpen: true })
