@@ -14,3 +14,10 @@ test('kept bytes hold no more memory than they need, and equal ones are kept onc
   assert.equal(keptBytes(Buffer.from('tags')), kept)
   assert.equal(kept.toString(), 'tags')
 })
+
+test('bytes that are longer than any tags are copied and not remembered: also refused nodes send them', () => {
+  const packet = Buffer.alloc(100_000, 'x')
+  const kept = keptBytes(packet)
+  assert.ok(kept !== packet && kept.equals(packet))
+  assert.ok(keptBytes(packet) !== kept)
+})
