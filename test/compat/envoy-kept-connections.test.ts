@@ -6,12 +6,13 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { Agent, request } from 'node:https'
-import { createServer as createTcpServer } from 'node:net'
+import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect, type TLSSocket } from 'node:tls'
+import { IndexedCARoots } from '#codec'
 import { freePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
-import { OLD_ENVOY } from '../support/envoy.ts'
+import { OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf, startService } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
@@ -92,7 +93,7 @@ test('connections from before a service speaks HTTP end, since nobody looks at t
 })
 
 /** Connects, and keeps what is heard. */
-function dial(port: number, identity: Awaited<ReturnType<typeof identityOf>>) {
+function dial(port: number, identity: Awaited<ReturnType<typeof identityOf>> & { readonly servername?: string }) {
   const socket = connect({ host: LOOPBACK, port, ...identity })
   sockets.push(socket)
   const heard: string[] = []
@@ -135,6 +136,58 @@ for (const [name, binary] of [
     assert.deepEqual(refused.heard, [])
   })
 }
+
+const write = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
+
+/** A terminating gateway before services that are all the same database. */
+async function startExit(Name: string, services: readonly string[]) {
+  const { client } = datacenter
+  if (!database.listening) await once(database.listen(0, LOOPBACK), 'listening')
+  for (const name of services) {
+    const Service = { Service: name, Port: (database.address() as AddressInfo).port }
+    await client.expect('PUT', '/v1/catalog/register', { body: { Node: 'far', Address: LOOPBACK, Service } })
+  }
+  await write({ Kind: 'terminating-gateway', Name, Services: services.map((name) => ({ Name: name })) })
+  const [Port = 0] = await freePorts(1)
+  const body = { Kind: 'terminating-gateway', Name, Address: LOOPBACK, Port }
+  await client.expect('PUT', '/v1/agent/service/register', { body })
+  const { admin } = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: Name })
+  const { TrustDomain } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
+  const identity = await identityOf(datacenter, 'web')
+  return {
+    call: (service: string) =>
+      dial(Port, { ...identity, servername: `${service}.default.dc1.internal.${TrustDomain}` }),
+    clusters: async () => String((await admin.request('GET', '/clusters')).body),
+  }
+}
+
+test('connections from before end for all services of a gateway that begin to speak HTTP one after the other', async () => {
+  const services = ['first', 'second', 'third', 'fourth']
+  const exit = await startExit('exit-of-four', services)
+  const kept = services.map(exit.call)
+  await Promise.all(kept.map(({ hears }) => hears(GREETING)))
+  for (const Name of services) {
+    await write({ Kind: 'service-defaults', Name, Protocol: 'http' })
+    const beside = new RegExp(`^${Name}\\.\\S*next::`, 'm')
+    await eventually('Envoy has a cluster for its requests', async () => assert.match(await exit.clusters(), beside))
+  }
+  const open = () => services.filter((_, index) => !kept[index]?.socket.closed)
+  await eventually('all have ended', () => assert.deepEqual(open(), []), { timeoutMs: 15_000 })
+})
+
+test('a TCP connection goes on when a subset of its service is taken away that it does not lead to', async () => {
+  const resolver = { Kind: 'service-resolver', Name: 'ledger' }
+  await write({ ...resolver, Subsets: { old: { Filter: 'Service.Meta.version == old' } } })
+  const exit = await startExit('exit-of-ledger', ['ledger'])
+  const kept = exit.call('ledger')
+  await kept.hears(GREETING)
+  assert.match(await exit.clusters(), /^old\.ledger\./m)
+  await write(resolver)
+  await eventually('the subset is gone', async () => assert.doesNotMatch(await exit.clusters(), /^old\.ledger\./m))
+  assert.equal(kept.socket.closed, false)
+  kept.socket.write('!')
+  await kept.hears(`${GREETING}!`)
+})
 
 test('a TCP connection outlasts a restart of the server, unless its caller was denied meanwhile', {
   timeout: 60_000,

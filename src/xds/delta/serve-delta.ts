@@ -13,6 +13,7 @@ import type { ConnectedProxies, ProxyPresence } from '../connected-proxies.ts'
 import { newEndpoints, type ToldEndpoints } from '../new-endpoints.ts'
 import {
   besideEarlier,
+  bothEarlier,
   type EarlierConnections,
   earlierConnections,
   startingToBeRead,
@@ -238,7 +239,8 @@ class Serving {
     const context = { envoy: this.#envoy, messages, onProblem: () => undefined }
     const earlier = earlierConnections(services, withIntentionsKept(before, resourcesFor(before, context)))
     if (!earlier) return
-    this.#earlier = earlier
+    // Those of another service may not have ended yet, and never would without their clusters.
+    this.#earlier = this.#earlier ? bothEarlier(this.#earlier, earlier) : earlier
     this.#ended.add(earlier.services)
   }
 

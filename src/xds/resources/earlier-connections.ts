@@ -4,6 +4,7 @@
  * (open-connections.ts): until then the clusters that they lead to stay as they were, and requests go to others beside them.
  */
 import type { ProxyRuleset } from '#mesh'
+import { LOCAL_APP } from './inbound.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { isGuard, judgedClusters, OPEN_CONNECTIONS, openingsFor } from './open-connections.ts'
 
@@ -17,8 +18,13 @@ export interface EarlierConnections {
 
 /** The services whose connections were judged as a whole, and whose requests are looked at now; by the clusters that these led to. */
 export function startingToBeRead(before: ProxyRuleset, now: ProxyRuleset): ReadonlyMap<string, string> {
+  if (!isGuard(now)) return new Map()
   const still = judgedClusters(now)
-  return new Map(isGuard(now) ? [...judgedClusters(before)].filter(([cluster]) => !still.has(cluster)) : [])
+  const services = new Set(still.values())
+  // All connections of a service end together: a named port or a subset that is taken away is no reason for that.
+  const isRead = ([cluster, service]: readonly [string, string]) =>
+    now.Kind === 'connect-proxy' ? cluster === LOCAL_APP && !still.has(cluster) : !services.has(service)
+  return new Map([...judgedClusters(before)].filter(isRead))
 }
 
 /** @param resources - what the proxy was told before */
@@ -33,6 +39,17 @@ export function earlierConnections(
   return { services: new Set(clusters.map(({ name = '' }) => services.get(name) ?? '')), clusters, endpoints }
 }
 
+/** What the connections of both need. Of two clusters with one name, Envoy has the older one. */
+export function bothEarlier(older: EarlierConnections, newer: EarlierConnections): EarlierConnections {
+  const clusters = new Set(older.clusters.map(({ name }) => name))
+  const endpoints = new Set(older.endpoints.map((each) => each.cluster_name))
+  return {
+    services: new Set([...older.services, ...newer.services]),
+    clusters: [...older.clusters, ...newer.clusters.filter(({ name }) => !clusters.has(name))],
+    endpoints: [...older.endpoints, ...newer.endpoints.filter((each) => !endpoints.has(each.cluster_name))],
+  }
+}
+
 const assignmentOf = ({ name = '', eds_cluster_config: asked }: Cluster): string => asked?.service_name || name
 
 /** The same resources beside what earlier connections need. */
@@ -43,7 +60,8 @@ export function besideEarlier(
 ): ProxyResources {
   const kept = new Set(earlier.clusters.map(({ name }) => name))
   const keptEndpoints = new Set(earlier.endpoints.map((each) => each.cluster_name))
-  const beside = (name = '') => `${name}_next`
+  // With one underscore it would be the cluster of a port that is called "next".
+  const beside = (name = '') => `${name}__next`
   const clusters = resources.clusters.map((cluster): Cluster => {
     if (!kept.has(cluster.name)) return cluster
     const asked = assignmentOf(cluster)

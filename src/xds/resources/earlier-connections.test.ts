@@ -1,0 +1,28 @@
+/**
+ * Which connections end when a sidecar's ruleset changes, and where requests go meanwhile.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ProxyRuleset } from '#mesh'
+import { besideEarlier, startingToBeRead } from './earlier-connections.ts'
+import { LOCAL_APP, portCluster } from './inbound.ts'
+
+const sidecar = (Protocol: string, ...ports: readonly string[]) => {
+  const Ports = ports.map((Name, index) => ({ Name, Port: 9_000 + index }))
+  const Public = { Protocol, Ports, LocalApp: { Port: 8_080 }, DefaultAllow: true, Rules: [] }
+  return { Kind: 'connect-proxy', Service: 'shop', Public } as unknown as ProxyRuleset
+}
+
+test('connections end when their service begins to speak HTTP, and not when it loses a named port', () => {
+  assert.deepEqual([...startingToBeRead(sidecar('tcp', 'admin'), sidecar('http', 'admin'))], [[LOCAL_APP, 'shop']])
+  assert.deepEqual([...startingToBeRead(sidecar('tcp', 'admin'), sidecar('tcp'))], [])
+  assert.deepEqual([...startingToBeRead(sidecar('http', 'admin', 'db'), sidecar('http', 'db'))], [])
+})
+
+test('the cluster that takes requests meanwhile is not that of a named port', () => {
+  const clusters = [{ name: LOCAL_APP }, { name: portCluster('next') }]
+  const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
+  const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP }], endpoints: [] }
+  const names = besideEarlier(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)
+  assert.equal(new Set(names).size, 3)
+})
