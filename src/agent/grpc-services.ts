@@ -32,11 +32,12 @@ export function startGrpcServices(
     ])
   }
   const loaded = onFirstUse(load)
-  async function* serve(call: GrpcCall): AsyncGenerator<Buffer> {
+  // Not a generator with `yield*`, which would keep the last answer of each Envoy until there is another.
+  const serve = async (call: GrpcCall) => {
     const methods = await loaded()
     const method = methods.get(call.path)
     if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknown(call.path, methods))
-    yield* method(call)
+    return method(call)
   }
   // Proxies go elsewhere while all parts still answer.
   started.add(grpc.ports, (ports) => ports.close())

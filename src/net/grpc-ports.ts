@@ -31,7 +31,8 @@ const NO_CERTIFICATE = Buffer.from([21, 3, 3, 0, 2, 2, 112])
 
 /** What is served at the ports. */
 export interface GrpcServices {
-  readonly serve: GrpcHandler
+  /** May have to load its code first. */
+  readonly serve: (call: GrpcCall) => Promise<ReturnType<GrpcHandler>>
   /** The methods that stream their requests. */
   readonly streamed: ReadonlySet<string>
   /** What is shown where there is TLS, asked for each connection; undefined while there is nothing to show. */
@@ -213,7 +214,7 @@ export class GrpcPorts {
   }
 
   /** Counts a call until it is over. @throws GrpcError when there are too many, and nobody has more than this client */
-  async *#answer(serve: GrpcHandler, call: GrpcCall, client: string): AsyncGenerator<Buffer> {
+  async *#answer(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()
     const running: RunningCall = { client, end: (reason) => ended.abort(reason) }
     const { next } = this.#calls
@@ -224,14 +225,16 @@ export class GrpcPorts {
       next.end(tooMany)
     }
     this.#calls.take(client, running)
-    const answers = serve({ ...call, signal: AbortSignal.any([call.signal, ended.signal]) })[Symbol.asyncIterator]()
+    const signal = AbortSignal.any([call.signal, ended.signal])
     const fresh: Buffer[] = []
+    let answers: AsyncIterator<Buffer> | undefined
     try {
+      answers = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
       // `yield*` would keep the last answer until there is another.
       while (await hasNext(answers, fresh)) yield fresh.pop()!
     } finally {
       this.#calls.leave(client, running)
-      await answers.return?.()
+      await answers?.return?.()
     }
   }
 

@@ -69,6 +69,8 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
   const end = (reason: unknown) => ended.abort(reason ?? OVER)
   const onGone = () => end(call.signal.reason instanceof GrpcError ? call.signal.reason : OVER)
   call.signal.addEventListener('abort', onGone, { once: true })
+  // The call has waited for this code to be loaded.
+  if (call.signal.aborted) onGone()
   const requests = call.messages[Symbol.asyncIterator]()
   let serving: Serving | undefined
   try {
