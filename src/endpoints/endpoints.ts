@@ -321,11 +321,15 @@ export class Endpoints {
     datacenter: string,
     options: CallOptions,
   ): Promise<Buffer> {
-    const send = () => this.#forward(operation, args, datacenter, options)
+    let asked = args
+    const send = () => this.#forward(operation, asked, datacenter, options)
     const { sourceOf, reply } = operation
     if (sourceOf === undefined || !namesTokenBySecret(args) || datacenterOf(args) === datacenter) return send()
     const heard = await this.#word.heard(async () => {
-      const bytes = await send()
+      const sent = send()
+      // The primary may be asked again, and by then the caller has waited as long as it wanted to.
+      asked = { ...args, MinQueryIndex: 0 }
+      const bytes = await sent
       return { bytes, SourceRoots: sourceOf(decode(reply, bytes)) }
     }, this.#tokens.wasGood(args.TokenID))
     if (heard === undefined) throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the one that was copied' })

@@ -188,3 +188,22 @@ test('client agents are not told that a token has gone, or is good, by a primary
   for (const token of [SERVICE, OPERATOR, STRANGER]) await assert.rejects(read(token), { code: 'TOKEN_NOT_CHECKED' })
   await assert.rejects(read(id(8)), { code: 'REMOTE_REFUSED' })
 })
+
+test('who waits for a change of a token waits once, though a primary that does not say whose answer it is is asked twice', async () => {
+  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  pair.copies.stop()
+  const { dc1, dc2 } = pair
+  const handle = dc1.endpoints.handle.bind(dc1.endpoints)
+  let waits = 0
+  dc1.endpoints.handle = async (method, body, ...rest) => {
+    const answer = await handle(method, body, ...rest)
+    if (method !== acl.tokenRead.name) return answer
+    const { TokenID, MinQueryIndex } = decode(ACLTokenGetRequest, body)
+    if (TokenID === SERVICE && MinQueryIndex > 0) waits++
+    return encode(ACLTokenResponse, { ...decode(ACLTokenResponse, answer), SourceRoots: null })
+  }
+  const asked = ACLTokenGetRequest.of({ TokenID: SERVICE, TokenIDType: 'secret', Datacenter: 'dc2' })
+  const { Index } = await dc2.endpoints.call(acl.tokenRead, asked)
+  const after = await dc2.endpoints.call(acl.tokenRead, { ...asked, MinQueryIndex: Index, MaxQueryTime: 1e6 })
+  assert.deepEqual([after.Token?.AccessorID, after.Index, waits], [SERVICE, Index, 1])
+})
