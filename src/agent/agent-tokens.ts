@@ -87,6 +87,11 @@ export class AgentTokens {
     return this.#set[kind] ?? this.#configured[kind] ?? ''
   }
 
+  /** Whether the token in force is the one that the configuration names. */
+  isConfigured(kind: TokenKind): boolean {
+    return this.get(kind) === this.#configured[kind]
+  }
+
   /** Sets a token from now on; an empty one takes it away. @throws HanseError TOKENS_NOT_WRITTEN, TOKEN_TOO_LONG */
   set(kind: TokenKind, token: string): void {
     if (token.length > MAX_TOKEN_CHARACTERS) throw agentError('TOKEN_TOO_LONG', { limit: MAX_TOKEN_CHARACTERS })

@@ -22,8 +22,8 @@ export interface AclPort {
   readonly replicatesTokens: boolean
   /** Empty where none is set. */
   replicationToken(): string
-  /** The tokens that open this agent alone, empty ones for none, and the agent's node. */
-  recovery?(): { readonly tokens: readonly string[]; readonly node: string }
+  /** The tokens that open this agent alone, empty ones for none; those of them that were not set over HTTP; and the agent's node. */
+  recovery?(): { readonly tokens: readonly string[]; readonly ofFiles: readonly string[]; readonly node: string }
   /** The index that an operator wrote down to allow another bootstrap; asked for once, then forgotten. */
   takeBootstrapReset(): Promise<number | undefined>
   /** How far the copies of a secondary are. */

@@ -15,6 +15,10 @@ const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
 /** In the settings of the primary; somebody else has it by now. */
 const OLD = id(1)
 const [REPLICATION, OPERATOR, SERVICE] = [id(2), id(3), id(4)]
+/** May write agents, and is no operator. */
+const OF_AGENTS = id(7)
+/** The recovery token in the settings of the secondaries. */
+const CONFIGURED = id(8)
 const MANAGEMENT = [{ Name: 'global-management' }]
 
 const bed = new TestBed()
@@ -68,10 +72,13 @@ before(async () => {
   await make(dc1, OPERATOR, MANAGEMENT)
   await dc1.client.json('PUT', '/v1/acl/policy', { body: { Name: 'keys', Rules: 'key_prefix "" { policy = "read" }' } })
   await make(dc1, SERVICE, [{ Name: 'keys' }])
+  const agents = { Name: 'agents', Rules: 'agent_prefix "" { policy = "write" }' }
+  await dc1.client.json('PUT', '/v1/acl/policy', { body: agents })
+  await make(dc1, OF_AGENTS, [{ Name: 'agents' }])
   await dc1.client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'web', Protocol: 'http' } })
   const gateway = dc1.startGateway(primaryGateway)
   const { AccessorID } = (await dc1.client.json('GET', '/v1/acl/token/self')) as { AccessorID: string }
-  const tokens = { replication: REPLICATION }
+  const tokens = { replication: REPLICATION, agent_recovery: CONFIGURED }
   const joining = { primaryGateways: [primaryGateway], token: OPERATOR }
   copying = await bed.make({
     name: 'dc2',
@@ -119,6 +126,25 @@ test('who has the first token of the empty primary is nobody in its secondaries,
     assert.match(output, /"dc1" is not the one that this datacenter copies .*: ACL not found/)
     assert.equal(await statusOf(each, SERVICE, '/v1/kv/none'), 404)
   }
+})
+
+test('who may set the tokens of a server does not become its operator by setting a recovery token', async () => {
+  const cluster = await offered(copying)
+  const follow = (token: string, cluster: string) =>
+    copying.as(token).request('PUT', '/v1/internal/federation-primary', { query: { cluster } })
+  assert.match(
+    `${(await follow(CONFIGURED, 'another')).body}`,
+    /the primary is of cluster/,
+    'that of the settings counts',
+  )
+  assert.equal((await follow(OF_AGENTS, cluster)).status, 403)
+
+  const Token = id(9)
+  await copying.as(OF_AGENTS).expect('PUT', '/v1/agent/token/agent_recovery', { body: { Token } })
+  assert.equal(await statusOf(copying, Token, '/v1/internal/federation-status'), 200)
+  assert.equal((await follow(Token, cluster)).status, 403)
+  assert.equal((await follow(CONFIGURED, cluster)).status, 403, 'it was replaced')
+  assert.deepEqual(await copied(copying), ['web'])
 })
 
 test('once the primary has its data back, nobody has to decide anything', async () => {

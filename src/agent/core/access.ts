@@ -25,7 +25,11 @@ export function aclPort({ config, dataDir }: CoreOptions, { tokens, recoveryToke
     keyListPolicy: acl.enableKeyListPolicy,
     replicatesTokens: datacenter !== primaryDatacenter && acl.enableTokenReplication,
     replicationToken: () => tokens.get('replication'),
-    recovery: () => ({ tokens: [tokens.get('agent_recovery'), recoveryToken], node: config.nodeName }),
+    recovery() {
+      const all = [tokens.get('agent_recovery'), recoveryToken]
+      const ofFiles = tokens.isConfigured('agent_recovery') ? all : [recoveryToken]
+      return { tokens: all, ofFiles, node: config.nodeName }
+    },
     takeBootstrapReset: () => takeBootstrapReset(dataDir),
     replicationStatus: () => federation.aclReplicationStatus(acl.enabled),
   }

@@ -22,11 +22,13 @@ export function rightsOf({ endpoints }: RouteContext, request: ApiRequest): Righ
 /**
  * As who a request asks the endpoints for what a recovery token of this agent opens there: as the server itself. The token is sent
  * nowhere, and is none for another datacenter.
+ *
+ * @param among - which recovery tokens count
  */
-export function recovering({ endpoints }: RouteContext, request: ApiRequest): CallOptions {
+export function recovering({ endpoints }: RouteContext, request: ApiRequest, among?: 'ofFiles'): CallOptions {
   const { datacenter, token, signal, remoteAddress } = request
   const isHere = datacenter === '' || datacenter === endpoints.datacenter
-  if (!isHere || recoveryRights(endpoints.acl, token) === undefined) return request
+  if (!isHere || recoveryRights(endpoints.acl, token, among) === undefined) return request
   return { signal, remoteAddress, internal: true }
 }
 

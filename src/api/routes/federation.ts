@@ -74,8 +74,8 @@ function trafficHandler(agent: AgentPort): Handler {
 }
 
 /**
- * Decides which primary is copied, by its cluster ID. A recovery token of this server is proof enough: its bearer has the server's
- * settings in hand.
+ * Decides which primary is copied, by its cluster ID. A recovery token from this server's settings or data directory is proof enough: its
+ * bearer has the server in hand. One that was set over HTTP is not, since that takes only `agent:write`.
  */
 function followHandler(context: RouteContext): Handler {
   return call(async (request) => {
@@ -87,7 +87,7 @@ function followHandler(context: RouteContext): Handler {
         ? FollowPrimaryBody.of()
         : decodeBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
     const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken })
-    const followed = await context.endpoints.call(followPrimary, args, recovering(context, request))
+    const followed = await context.endpoints.call(followPrimary, args, recovering(context, request, 'ofFiles'))
     return jsonAnswer(FollowedPrimary.toJson(followed), request.pretty)
   })
 }
