@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AnswerCache, MAX_ENTRIES, MAX_KEPT_BYTES } from './answer-cache.ts'
-import { resolution } from './resolution.ts'
+import { addressRecord, alone, resolution } from './resolution.ts'
 
 const MESSAGE = Buffer.from([1, 2])
 const found = resolution({ sources: [] })
@@ -26,4 +26,15 @@ test('long answers to one name in many spellings take no more than their share o
   }
   assert.ok(cache.size <= MAX_KEPT_BYTES / long, `${cache.size} answers`)
   assert.ok(cache.size > MAX_KEPT_BYTES / long / 2, 'what has gone is not counted')
+})
+
+test('all orders of an answer are made anew in time, so that none keeps its share of the questions', () => {
+  const cache = new AnswerCache(() => '')
+  const unit = alone(addressRecord(undefined, '10.0.0.1', 0))
+  let made = 0
+  cache.keep('web', resolution({ sources: [], choice: 'any', units: [unit, unit] }), () => Buffer.from([0, 0, made++]))
+  const orders = (times: number) => new Set(Array.from({ length: times }, () => cache.answer('web', MESSAGE)?.[2]))
+  const first = orders(8)
+  orders(1_000)
+  for (const order of orders(8)) assert.ok(!first.has(order), `order ${order} is still given`)
 })

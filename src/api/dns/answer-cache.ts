@@ -20,8 +20,8 @@ const UNIT_BYTES = 512
 export const MAX_KEY_BYTES = 320
 /** Orders kept per question. */
 const VARIANTS = 8
-/** An order is made anew after this many answers from the entry. */
-const RENEW_EVERY = 64
+/** An order is made anew after this many answers from the entry. It shares no factor with VARIANTS, so that each has its turn. */
+const RENEW_EVERY = 65
 
 interface CachedAnswer {
   readonly sources: NonNullable<Resolution['sources']>
