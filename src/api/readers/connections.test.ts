@@ -7,8 +7,11 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } fro
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { test } from 'node:test'
+import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
+import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put } from '../http/raw-client-fixture.ts'
 import { openAtReader, serversWithReaders } from './fixture.ts'
 import type { ToReader } from './messages.ts'
@@ -67,6 +70,59 @@ test('all threads have an answer in the same memory, however many ask for it at 
   }
   for (const { socket } of connections) socket.destroy()
   assert.equal(bodies.size, 1)
+})
+
+function anyTls() {
+  const { certPem: cert, keyPem: key } = createCertificate({ ca: createCertificateAuthority(), commonName: 'server' })
+  return { cert, key, requestCert: false, rejectUnauthorized: false }
+}
+
+test('who ends its half of an HTTPS connection with its question gets the answer from any thread', async () => {
+  const { port } = await serve(2, { tls: anyTls() })
+  for (let times = 0; times < 16; times++) {
+    const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
+    await once(socket, 'secureConnect')
+    assert.match(await textOf(socket.end(get('/v1/catalog/nodes'))), /200 OK/)
+  }
+})
+
+test('who ends an HTTPS connection without a question is not waited for', { timeout: 10_000 }, async () => {
+  const { port } = await serve(2, { tls: anyTls(), limits: { headersTimeoutMs: 60_000 } })
+  for (let times = 0; times < 16; times++) {
+    const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
+    await once(socket, 'secureConnect')
+    assert.equal(await textOf(socket.end()), '')
+  }
+})
+
+test('where no time is set for a TLS handshake no thread cuts one short', async () => {
+  const { port } = await serve(2, { tls: anyTls(), handshakeTimeoutMs: 0 })
+  for (let times = 0; times < 16; times++) {
+    const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
+    socket.write(get('/v1/catalog/nodes', 'Connection: close\r\n'))
+    assert.match(await textOf(socket), /200 OK/)
+  }
+})
+
+test('connections from one port of a client to two addresses of the server count as two in any thread', async () => {
+  const { port } = await serve(2, { secondHost: '127.0.0.2', maxConnectionsPerClient: 1 })
+  for (let client = 10; client < 26; client++) {
+    const from = { port, localAddress: `127.0.0.${client}`, localPort: port }
+    const sockets = ['127.0.0.1', '127.0.0.2'].map((host) => connect({ ...from, host }))
+    await Promise.all(sockets.map((socket) => once(socket, 'connect')))
+    // By the time of an answer to who came later, the main thread has mostly heard of both.
+    for (let times = 0; times < 3; times++) {
+      const later = connect({ port, host: '127.0.0.1' })
+      await textOf(later.end(get('/v1/catalog/nodes')))
+    }
+    const statuses: string[] = []
+    for (const socket of sockets) {
+      socket.write(get('/v1/catalog/nodes'))
+      statuses.push(String(await once(socket, 'data')).slice(9, 12))
+    }
+    for (const socket of sockets) socket.destroy()
+    assert.deepEqual(statuses, ['200', '429'])
+  }
 })
 
 test('a thread that dies is replaced', async () => {

@@ -17,20 +17,25 @@ interface SharedServersOptions extends Partial<HttpApiOptions> {
   readonly staleMs?: () => number
   readonly tls?: HttpsOptions
   readonly directory?: string
+  /** Another address that has the same HTTP port. */
+  readonly secondHost?: string
 }
 
 async function serveWithReaders(
   { dc1: { endpoints } }: TwoDatacenters,
   count: number,
-  { staleMs = () => 0, tls, directory = mkdtempSync(join(tmpdir(), 'hanse-test-')), ...api }: SharedServersOptions = {},
+  { staleMs = () => 0, tls, secondHost, ...more }: SharedServersOptions = {},
 ) {
+  const { directory = mkdtempSync(join(tmpdir(), 'hanse-test-')), ...api } = more
+  const { handshakeTimeoutMs = 5_000 } = api
   const base = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), isShared: true }
   const http = httpApi({ ...base, endpoints, agent: emptyAgent(), ...api })
   const dns = new DnsServer({ ...base, endpoints })
   const { port } = await http.listen({ host: '127.0.0.1', port: 0, ...(tls && { tls }) })
+  if (secondHost !== undefined) await http.listen({ host: secondHost, port })
   const { port: dnsPort } = await dns.listen({ host: '127.0.0.1', port: 0 })
   const contact = () => endpoints.contact()
-  const readers = new Readers({ ...base, http, dns, directory, contact, staleMs, handshakeTimeoutMs: 5_000 })
+  const readers = new Readers({ ...base, http, dns, directory, contact, staleMs, handshakeTimeoutMs })
   await readers.start(count)
   const close = async () => {
     await readers.close()

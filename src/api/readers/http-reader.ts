@@ -60,6 +60,8 @@ export class HttpReader {
     const options = { ...tls, ALPNProtocols: ['http/1.1'], noDelay: true, handshakeTimeout: timeoutMs }
     const server = createTlsServer(options, (socket) => {
       handshakes.known(socket)
+      // A client may end its half before the answer has come from the main thread.
+      socket.allowHalfOpen = true
       this.#accept(socket, port)
     })
     server.on('connection', (socket: Socket) => handshakes.add(socket))
@@ -103,7 +105,8 @@ export class HttpReader {
   #accept(socket: Socket, port: number): void {
     socket.on('error', () => {})
     const id = ++this.#lastConnection
-    this.#passOn(socket, id, introduction(this.#options.id, id, port, clientOf(socket)))
+    const server = { host: socket.localAddress ?? '', port }
+    this.#passOn(socket, id, introduction(this.#options.id, id, server, clientOf(socket)))
   }
 
   #passOn(socket: Socket, id: number, introduction: string): void {
@@ -203,7 +206,8 @@ class ClientConnection {
       this.#setTimeout()
     })
     this.#main.on('drain', () => socket.resume())
-    socket.on('end', () => this.#main.end())
+    if (socket.readableEnded) this.#main.end()
+    else socket.on('end', () => this.#main.end())
     socket.on('close', () => this.#main.destroy())
     // The main thread ends no connection in one direction alone.
     this.#main.on('close', () => {

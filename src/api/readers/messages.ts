@@ -71,6 +71,6 @@ export type FromReader =
   | { readonly kind: 'done' }
 
 /** The first line of a connection that a reader passes on. */
-export function introduction(reader: number, connection: number, port: number, client: Address): string {
-  return `${reader} ${connection} ${port} ${client.port} ${client.host}\n`
+export function introduction(reader: number, connection: number, server: Address, client: Address): string {
+  return `${reader} ${connection} ${server.port} ${server.host} ${client.port} ${client.host}\n`
 }

@@ -158,7 +158,8 @@ export class Readers {
       socket,
       marks: this.#marks.buffer,
       unreadTimeoutMs: http.limits.unreadTimeoutMs,
-      handshakeTimeoutMs,
+      // Without a time of its own a handshake has that of the first request, as in this thread.
+      handshakeTimeoutMs: handshakeTimeoutMs || http.limits.headersTimeoutMs,
       http: http.sharedPorts,
       dns: dns.sharedPorts,
     }
@@ -174,7 +175,8 @@ export class Readers {
     socket.once('data', (chunk: Buffer) => {
       socket.off('end', onEnd)
       const end = chunk.indexOf('\n')
-      const [id, connection, port, clientPort, ...clientHost] = chunk.toString('latin1', 0, Math.max(0, end)).split(' ')
+      const line = chunk.toString('latin1', 0, Math.max(0, end))
+      const [id, connection, port, host, clientPort, ...clientHost] = line.split(' ')
       const reader = this.#readers.get(Number(id))
       if (reader === undefined) {
         socket.destroy()
@@ -185,6 +187,8 @@ export class Readers {
       Object.defineProperties(socket, {
         remoteAddress: { value: clientHost.join(' ') || undefined },
         remotePort: { value: Number(clientPort) },
+        // Connections are told apart by both their ends.
+        localAddress: { value: host },
         localPort: { value: Number(port) },
       })
       this.#options.http.take(socket, Number(port), (answer) => {
