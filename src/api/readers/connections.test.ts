@@ -56,7 +56,7 @@ test('who is writing when the server ends gets the answer, whichever thread has 
   await closed
 })
 
-test('all threads have an answer in the same memory, however many ask for it at once', async (context) => {
+test('all threads have an answer in the same memory, however many ask for it, and in whatever words', async (context) => {
   const bodies = new Set<ArrayBufferLike>()
   const original = Worker.prototype.postMessage
   context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToReader) {
@@ -66,7 +66,7 @@ test('all threads have an answer in the same memory, however many ask for it at 
   const { port } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
   for (let times = 0; times < 3; times++) {
-    await Promise.all(connections.map(({ ask }) => ask(get('/v1/catalog/services'))))
+    await Promise.all(connections.map(({ ask }, at) => ask(get('/v1/catalog/services', `X-Asker: ${at % 4}\r\n`))))
   }
   for (const { socket } of connections) socket.destroy()
   assert.equal(bodies.size, 1)

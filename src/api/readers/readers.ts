@@ -50,6 +50,11 @@ export class Readers {
   #lastReader = 0
   /** Bodies of what is lent, in memory that all readers share: a copy for each answer, or each reader, could take gigabytes. */
   readonly #bodies = new WeakMap<object, Uint8Array>()
+  /**
+   * The same by their bytes, which requests that differ in their headers have in common: a reader's collector does not count shared
+   * memory, so copies would pile up there. Held weakly, because the value of a key outlives its answers.
+   */
+  readonly #copies = new WeakMap<Buffer, WeakRef<Uint8Array>>()
   #telling: Timer | undefined
   #isClosing = false
 
@@ -204,13 +209,18 @@ export class Readers {
   #lend({ answer, head, body, onOutdated, used }: LendableAnswer): LentAnswer | undefined {
     if (body.length > MAX_LENT_BODY_BYTES) return undefined
     const loan = this.#loans.lend({ answer, bytes: head.length + body.length, onOutdated, used })
-    const known = this.#bodies.get(answer)
-    const shared = known ?? new Uint8Array(new SharedArrayBuffer(body.length))
-    if (known === undefined) {
-      shared.set(body)
-      this.#bodies.set(answer, shared)
-    }
+    const shared = this.#bodies.get(answer) ?? this.#copyOf(body)
+    this.#bodies.set(answer, shared)
     return { loan, head: inParts(head), body: shared }
+  }
+
+  #copyOf(body: Buffer): Uint8Array {
+    const known = this.#copies.get(body)?.deref()
+    if (known !== undefined) return known
+    const copy = new Uint8Array(new SharedArrayBuffer(body.length))
+    copy.set(body)
+    this.#copies.set(body, new WeakRef(copy))
+    return copy
   }
 
   async #answerDatagram(reader: Reader, asked: AskedDatagram): Promise<void> {
