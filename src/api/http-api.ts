@@ -1,10 +1,12 @@
 /**
  * The HTTP API: all routes on one server.
  */
+
 import { aclError } from '#acl'
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { Endpoints } from '#endpoints'
 import type { AgentPort } from './agent-port.ts'
+import { LongWork } from './http/long-work.ts'
 import { HttpServer, type HttpServerOptions } from './http/server.ts'
 import { aclRoutes } from './routes/acl.ts'
 import { aclLoginRoutes } from './routes/acl-login.ts'
@@ -62,7 +64,14 @@ export interface HttpApiOptions extends Omit<HttpServerOptions, 'routes' | 'acl'
 export function httpApi(options: HttpApiOptions): HttpServer {
   const { endpoints, random, clock, agent } = options
   const { translateWanAddresses = false } = options
-  const context = { endpoints, random, clock, agentNode: agent.nodeName, translateWanAddresses }
+  const context = {
+    endpoints,
+    work: new LongWork(clock),
+    random,
+    clock,
+    agentNode: agent.nodeName,
+    translateWanAddresses,
+  }
   const { enabled, defaultPolicy } = endpoints.acl
   const allowLargeBody = async (token: string) => {
     const { allows } = await endpoints.rightsOf(token)

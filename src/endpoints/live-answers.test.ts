@@ -237,7 +237,26 @@ test('answers kept are bounded by count and by rendered bytes, the least used go
   answers.get(topic.question('d')).bytes('json', () => Buffer.alloc(60))
   a.bytes('json', () => Buffer.alloc(60))
   assert.equal(answers.size, 1, 'c and a went, d was used last')
-  assert.equal(a.bytes('json', () => assert.fail('made again')).length, 60)
+  assert.deepEqual(
+    a.bytes('json', () => assert.fail('made again')),
+    Buffer.alloc(60),
+  )
+})
+
+test('bytes that come in time are made once and count when they are there; those that fail are made anew', async () => {
+  const { answers, topic } = fixture({ answers: 3, answerBytes: 100 })
+  answers.get(topic.question('b')).bytes('json', () => Buffer.alloc(60))
+  const a = answers.get(topic.question('a'))
+  await assert.rejects(async () => a.bytes('json', () => Promise.reject(new Error('too long'))), /too long/)
+  const { promise, resolve } = Promise.withResolvers<Buffer>()
+  const again = () => a.bytes('json', () => assert.fail('made again'))
+  a.bytes('json', () => promise)
+  assert.equal(again(), promise)
+  assert.equal(answers.size, 2)
+  resolve(Buffer.alloc(60))
+  await promise
+  assert.deepEqual(again(), Buffer.alloc(60))
+  assert.equal(answers.size, 1)
 })
 
 test('the texts of questions and formats count, and one answer keeps few renderings', () => {
@@ -247,8 +266,14 @@ test('the texts of questions and formats count, and one answer keeps few renderi
   const a = answers.get(topic.question('a'))
   for (let n = 0; n < 50; n++) a.bytes(`${n}`.padEnd(1_000), () => Buffer.alloc(10))
   assert.equal(answers.size, 5, 'the last renderings of "a" took the place of one question')
-  assert.equal(a.bytes('49'.padEnd(1_000), () => assert.fail('made again')).length, 10)
-  assert.equal(a.bytes('0'.padEnd(1_000), () => Buffer.alloc(1)).length, 1)
+  assert.deepEqual(
+    a.bytes('49'.padEnd(1_000), () => assert.fail('made again')),
+    Buffer.alloc(10),
+  )
+  assert.deepEqual(
+    a.bytes('0'.padEnd(1_000), () => Buffer.alloc(1)),
+    Buffer.alloc(1),
+  )
   topic.change(1)
   const empty = answers.get(topic.question('b'))
   for (let n = 0; n < 5; n++) empty.bytes(`${n}`, () => Buffer.alloc(19_000))

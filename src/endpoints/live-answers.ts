@@ -9,7 +9,7 @@ import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
 import type { Reading, Watch } from '#state'
 import { endpointError } from './errors.ts'
-import { Renderings, textBytes } from './renderings.ts'
+import { type Rendered, Renderings, textBytes } from './renderings.ts'
 import { askerAt, type ParkedWait, WaitPlaces } from './wait-places.ts'
 
 /** How much memory answers may take, and how many requests may wait for a change. */
@@ -60,7 +60,7 @@ export interface LiveAnswer<R> {
   /** Calls back once it is outdated, before anybody can have heard of what has changed. @returns cancels */
   onOutdated(callback: () => void): () => void
   /** What `make` gives, made once per format as long as few formats are asked for, and kept with the answer. */
-  bytes(format: string, make: (reply: R) => Buffer): Buffer
+  bytes(format: string, make: (reply: R) => Rendered): Rendered
   /**
    * Waits until the index of the answer is above `minIndex`, which it must not be now.
    *
@@ -106,7 +106,7 @@ class Answer<R extends QueryMeta> implements LiveAnswer<R> {
     return this.watch.onFire(callback)
   }
 
-  bytes(format: string, make: (reply: R) => Buffer): Buffer {
+  bytes(format: string, make: (reply: R) => Rendered): Rendered {
     return this.#renderings.get(format, () => make(this.reply))
   }
 
@@ -158,7 +158,7 @@ export class HeldAnswer<R> implements LiveAnswer<R> {
     }
   }
 
-  bytes(format: string, make: (reply: R) => Buffer): Buffer {
+  bytes(format: string, make: (reply: R) => Rendered): Rendered {
     return this.#answer.bytes(format, make)
   }
 }

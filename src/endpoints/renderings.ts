@@ -8,8 +8,13 @@ export const MAX_RENDERINGS = 8
 /** The memory that a text may take. */
 export const textBytes = (text: string): number => 2 * text.length
 
+/** Bytes, or those that are still being written. */
+export type Rendered = Buffer | Promise<Buffer>
+
+const lengthOf = (rendered: Rendered): number => (rendered instanceof Promise ? 0 : rendered.length)
+
 export class Renderings {
-  readonly #made = new Map<string, Buffer>()
+  readonly #made = new Map<string, Rendered>()
   readonly #onGrowth: (byBytes: number) => void
 
   /** @param onGrowth - is told how many bytes more, or less, are kept */
@@ -18,7 +23,7 @@ export class Renderings {
   }
 
   /** What `make` gives, from the last time that it was asked for in this format. */
-  get(format: string, make: () => Buffer): Buffer {
+  get(format: string, make: () => Rendered): Rendered {
     const known = this.#made.get(format)
     if (known !== undefined) {
       this.#made.delete(format)
@@ -27,14 +32,28 @@ export class Renderings {
     }
     const made = make()
     this.#made.set(format, made)
-    let byBytes = textBytes(format) + made.length
+    let byBytes = textBytes(format) + lengthOf(made)
     const [oldest] = this.#made.size > MAX_RENDERINGS ? this.#made : []
     if (oldest !== undefined) {
       const [name, bytes] = oldest
       this.#made.delete(name)
-      byBytes -= textBytes(name) + bytes.length
+      byBytes -= textBytes(name) + lengthOf(bytes)
     }
     this.#onGrowth(byBytes)
+    if (made instanceof Promise) {
+      // Whoever waits for it is told why it has failed.
+      made.then(
+        (bytes) => this.#settle(format, made, bytes),
+        () => this.#settle(format, made, undefined),
+      )
+    }
     return made
+  }
+
+  #settle(format: string, awaited: Rendered, bytes: Buffer | undefined): void {
+    if (this.#made.get(format) !== awaited) return
+    if (bytes === undefined) this.#made.delete(format)
+    else this.#made.set(format, bytes)
+    this.#onGrowth(bytes?.length ?? -textBytes(format))
   }
 }

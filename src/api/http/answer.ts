@@ -1,7 +1,6 @@
 /**
  * An HTTP answer as a value: status, flat header list, bytes. Whatever makes one, the server writes it the same way.
  */
-import { gzipSync } from 'node:zlib'
 import { HanseError, messageOf } from '#base'
 import { jsonBytes } from './json-bytes.ts'
 
@@ -33,10 +32,6 @@ export const DEFAULT_POLICY_HEADER = 'X-Consul-Default-Acl-Policy'
 /** What every answer of a known endpoint carries. */
 export const API_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_POLICY_HEADER, 'allow']
 
-/** Bodies below it are not worth compressing; what Consul's handler uses. */
-export const GZIP_MIN_BYTES = 1400
-const GZIP_LEVEL = 4
-
 const NO_HEADERS: HeaderList = []
 
 export function jsonAnswer(value: unknown, pretty: boolean, headers = NO_HEADERS): Answer {
@@ -63,12 +58,4 @@ export function bareAnswer(status: number, headers: HeaderList = []): Answer {
 
 export function errorAnswer(thrown: unknown, headers: HeaderList = []): Answer {
   return textAnswer(thrown instanceof HanseError ? thrown.status : 500, messageOf(thrown), headers)
-}
-
-export function gzipBytes(body: Buffer): Buffer {
-  return gzipSync(body, { level: GZIP_LEVEL })
-}
-
-export function gzipHeaders(headers: HeaderList): HeaderList {
-  return ['Content-Encoding', 'gzip', ...headers]
 }

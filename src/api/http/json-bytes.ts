@@ -1,15 +1,38 @@
 /**
  * Reply values → the bytes of Consul's JSON: Go's escaping, and the indented form of `?pretty`.
  */
+import type { Steps } from './long-work.ts'
 
 /** What Go escapes beyond JSON.stringify; inside JSON text they can only stand in strings. */
 const GO_ESCAPED = /[<>&\u2028\u2029]/
 const GO_ESCAPED_ALL = /[<>&\u2028\u2029]/g
 const PRETTY_INDENT = 4
+/** Items of a list that are written in one step. */
+export const STEP_ITEMS = 32
+const COMMA = Buffer.from(',')
 
 /** @param value - what JSON.stringify takes, as `kind.toJson()` gives it */
 export function jsonBytes(value: unknown, pretty: boolean): Buffer {
   const text = pretty ? `${JSON.stringify(value, null, PRETTY_INDENT)}\n` : JSON.stringify(value)
   if (!GO_ESCAPED.test(text)) return Buffer.from(text)
   return Buffer.from(text.replace(GO_ESCAPED_ALL, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`))
+}
+
+/** The same bytes as jsonBytes() makes of the whole list, in steps. @param show - gives the value of an item */
+export function* jsonListBytes<T>(items: readonly T[], show: (item: T) => unknown, pretty: boolean): Steps<Buffer> {
+  const part = (at: number) =>
+    jsonBytes(
+      items.slice(at, at + STEP_ITEMS).map((item) => show(item)),
+      pretty,
+    )
+  let last = part(0)
+  if (items.length <= STEP_ITEMS) return last
+  const endBytes = (pretty ? '\n]\n' : ']').length
+  const parts: Buffer[] = []
+  for (let at = STEP_ITEMS; at < items.length; at += STEP_ITEMS) {
+    parts.push(last.subarray(0, -endBytes), COMMA)
+    yield Math.ceil((items.length - at) / STEP_ITEMS)
+    last = part(at).subarray('['.length)
+  }
+  return Buffer.concat([...parts, last])
 }

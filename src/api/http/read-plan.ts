@@ -14,26 +14,29 @@ import {
   type ReadOperation,
   type WaitEnd,
 } from '#endpoints'
-import {
-  type Answer,
-  API_HEADERS,
-  errorAnswer,
-  GZIP_MIN_BYTES,
-  gzipBytes,
-  gzipHeaders,
-  type HeaderList,
-} from './answer.ts'
-import { jsonBytes } from './json-bytes.ts'
+import { type Answer, API_HEADERS, errorAnswer, type HeaderList } from './answer.ts'
+import { GZIP_MIN_BYTES, gzipHeaders, gzipInSteps } from './gzip.ts'
+import { jsonBytes, jsonListBytes } from './json-bytes.ts'
+import { andThen, type LongWork } from './long-work.ts'
 
 type ReadArgs = QueryOptions & { readonly Datacenter: string }
 
 export type Presented =
-  | { readonly kind: 'json'; readonly value: () => unknown }
+  | { readonly kind: 'json'; readonly write: (pretty: boolean, work: LongWork) => Buffer | Promise<Buffer> }
   | { readonly kind: 'bytes'; readonly status?: number; readonly headers: HeaderList; readonly body: Buffer }
   | { readonly kind: 'bare'; readonly status: number; readonly meta: boolean }
 
 /** Shows a reply as the JSON of a value, which is made only when it is needed. */
-export const asJson = (value: () => unknown): Presented => ({ kind: 'json', value })
+export const asJson = (value: () => unknown): Presented => ({
+  kind: 'json',
+  write: (pretty) => jsonBytes(value(), pretty),
+})
+
+/** Shows a reply as a list, of which a long one is written while other requests go on. */
+export const asJsonList = <T>(items: () => readonly T[] | null, show: (item: T) => unknown): Presented => ({
+  kind: 'json',
+  write: (pretty, work) => work.run(jsonListBytes(items() ?? [], show, pretty)),
+})
 
 export interface ReadTraits {
   /** Errors of the operation carry index 1 and no known leader, as those of Consul's catalog do. */
@@ -46,6 +49,7 @@ export interface ReadTraits {
 
 export interface PlanContext {
   readonly endpoints: Endpoints
+  readonly work: LongWork
 }
 
 export interface ReadCaller {
@@ -90,7 +94,7 @@ export const FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls',
 interface Prepared<R> {
   readonly live: LiveAnswer<R>
   readonly plain: Answer
-  zipped: Answer | undefined
+  readonly zipped: Answer | undefined
 }
 
 export interface ReadPlanOptions<A, R> extends ReadTraits {
@@ -162,7 +166,7 @@ class Plan<A, R> implements ReadPlan {
         void this.#call(gzip, caller).then((answer) => caller.deliver(answer))
         return undefined
       }
-      if (this.#minIndex === 0 || live.index > this.#minIndex) return this.#answer(this.#prepare(live), gzip, false)
+      if (this.#minIndex === 0 || live.index > this.#minIndex) return this.answerWith(live, gzip, caller)
       const end = new WaitingCaller(this, gzip, caller)
       const waitMs = context.endpoints.waitMs(args.MaxQueryTime)
       caller.onGone(live.wait(this.#minIndex, waitMs, caller.remoteAddress, end))
@@ -172,9 +176,20 @@ class Plan<A, R> implements ReadPlan {
     }
   }
 
-  afterWait(next: LiveAnswer<R & QueryMeta>, gzip: boolean): Answer {
+  /** As `serve()`, with what was read. */
+  answerWith(live: LiveAnswer<R & QueryMeta>, gzip: boolean, caller: ReadCaller): Answer | undefined {
     try {
-      return this.#answer(this.#prepare(next), gzip, false)
+      const prepared = this.#prepare(live, gzip)
+      if (!(prepared instanceof Promise)) {
+        this.#prepared = prepared
+        return this.#answer(prepared, gzip, false)
+      }
+      // Not kept: what a plan holds is counted when it is asked. The next request finds the bytes with the shared answer.
+      void prepared
+        .then((late) => this.#answer(late, gzip, false))
+        .catch((thrown: unknown) => this.#error(thrown))
+        .then((answer) => caller.deliver(answer))
+      return undefined
     } catch (thrown) {
       return this.#error(thrown)
     }
@@ -189,26 +204,27 @@ class Plan<A, R> implements ReadPlan {
     try {
       const reply = await context.endpoints.call(operation, args, caller)
       const presented = present(reply)
-      const body = presented.kind === 'json' ? jsonBytes(presented.value(), pretty) : undefined
+      const body = presented.kind === 'json' ? await presented.write(pretty, context.work) : undefined
       const note = context.endpoints.localTokenNote(args.Token, args.Datacenter)
       const plain = this.#compose(presented, reply, body)
       const answer = note === undefined ? plain : { ...plain, headers: [...plain.headers, LOCAL_TOKEN_HEADER, note] }
-      return gzip && answer.body.length >= GZIP_MIN_BYTES
-        ? { status: answer.status, headers: gzipHeaders(answer.headers), body: gzipBytes(answer.body) }
-        : answer
+      return isToZip(answer, gzip) ? zippedAs(answer, await context.work.run(gzipInSteps(answer.body))) : answer
     } catch (thrown) {
       return this.#error(thrown)
     }
   }
 
-  #prepare(live: LiveAnswer<R & QueryMeta>): Prepared<R & QueryMeta> {
-    const { present, pretty } = this.#options
+  #prepare(live: LiveAnswer<R & QueryMeta>, gzip: boolean): Prepared<R & QueryMeta> | Promise<Prepared<R & QueryMeta>> {
+    const { context, present, pretty } = this.#options
     const presented = present(live.reply)
-    const body =
-      presented.kind === 'json' ? live.bytes(this.#format(), () => jsonBytes(presented.value(), pretty)) : undefined
-    const prepared = { live, plain: this.#compose(presented, live.reply, body), zipped: undefined }
-    this.#prepared = prepared
-    return prepared
+    const format = this.#format()
+    const json = presented.kind === 'json' ? live.bytes(format, () => presented.write(pretty, context.work)) : undefined
+    return andThen(json, (body): Prepared<R & QueryMeta> | Promise<Prepared<R & QueryMeta>> => {
+      const plain = this.#compose(presented, live.reply, body)
+      if (!isToZip(plain, gzip)) return { live, plain, zipped: undefined }
+      const zipped = live.bytes(`${format} gzip ${plain.status}`, () => context.work.run(gzipInSteps(plain.body)))
+      return andThen(zipped, (bytes) => ({ live, plain, zipped: zippedAs(plain, bytes) }))
+    })
   }
 
   #format(): string {
@@ -225,17 +241,7 @@ class Plan<A, R> implements ReadPlan {
   }
 
   #shared(prepared: Prepared<R & QueryMeta>, gzip: boolean): Answer {
-    return gzip && prepared.plain.body.length >= GZIP_MIN_BYTES ? this.#zip(prepared) : prepared.plain
-  }
-
-  #zip(prepared: Prepared<R & QueryMeta>): Answer {
-    const { plain, live } = prepared
-    prepared.zipped ??= {
-      status: plain.status,
-      headers: gzipHeaders(plain.headers),
-      body: live.bytes(`${this.#format()} gzip ${plain.status}`, () => gzipBytes(plain.body)),
-    }
-    return prepared.zipped
+    return (gzip ? prepared.zipped : undefined) ?? prepared.plain
   }
 
   #compose(presented: Presented, reply: QueryMeta, body: Buffer | undefined): Answer {
@@ -264,6 +270,14 @@ class Plan<A, R> implements ReadPlan {
   }
 }
 
+const isToZip = ({ body }: Answer, gzip: boolean): boolean => gzip && body.length >= GZIP_MIN_BYTES
+
+const zippedAs = ({ status, headers }: Answer, body: Buffer): Answer => ({
+  status,
+  headers: gzipHeaders(headers),
+  body,
+})
+
 class WaitingCaller<A, R> implements WaitEnd<R & QueryMeta> {
   readonly #plan: Plan<A, R>
   readonly #gzip: boolean
@@ -276,7 +290,8 @@ class WaitingCaller<A, R> implements WaitEnd<R & QueryMeta> {
   }
 
   ended(next: LiveAnswer<R & QueryMeta>): void {
-    this.#caller.deliver(this.#plan.afterWait(next, this.#gzip))
+    const answer = this.#plan.answerWith(next, this.#gzip, this.#caller)
+    if (answer !== undefined) this.#caller.deliver(answer)
   }
 
   failed(error: unknown): void {

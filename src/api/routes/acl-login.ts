@@ -21,7 +21,7 @@ import {
 } from '#codec'
 import { acl } from '#endpoints'
 import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import { call, type Handler, type ReadHandler, type Route } from '../http/route.ts'
 import { aclBody, refuseMismatch } from './acl-bodies.ts'
 import { overwrite } from './overwrite.ts'
@@ -54,7 +54,7 @@ function methodsHandler(context: RouteContext): ReadHandler {
     operation: acl.authMethodList,
     format: 'acl auth-methods',
     args: (_, target) => ACLAuthMethodListRequest.of(target),
-    present: ({ AuthMethods }) => asJson(() => (AuthMethods ?? []).map(ACLAuthMethodListStub.toJson)),
+    present: ({ AuthMethods }) => asJsonList(() => AuthMethods, ACLAuthMethodListStub.toJson),
   })
 }
 
@@ -109,7 +109,7 @@ function rulesHandler(context: RouteContext): ReadHandler {
     operation: acl.bindingRuleList,
     format: 'acl binding-rules',
     args: ({ query }, target) => ACLBindingRuleListRequest.of({ ...target, AuthMethod: query.get('authmethod') ?? '' }),
-    present: ({ BindingRules }) => asJson(() => (BindingRules ?? []).map(ACLBindingRule.toJson)),
+    present: ({ BindingRules }) => asJsonList(() => BindingRules, ACLBindingRule.toJson),
   })
 }
 

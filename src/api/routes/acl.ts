@@ -47,7 +47,7 @@ import {
 import { acl } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { type Answer, jsonAnswer } from '../http/answer.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, isSet } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type ReadHandler, type Route } from '../http/route.ts'
 import { aclBody, jsonBody, refuseMismatch } from './acl-bodies.ts'
@@ -127,7 +127,7 @@ function policiesHandler(context: RouteContext): ReadHandler {
     operation: acl.policyList,
     format: 'acl policies',
     args: (_, target) => ACLPolicyListRequest.of(target),
-    present: ({ Policies }) => asJson(() => (Policies ?? []).map(ACLPolicyListStub.toJson)),
+    present: ({ Policies }) => asJsonList(() => Policies, ACLPolicyListStub.toJson),
   })
 }
 
@@ -192,7 +192,7 @@ function rolesHandler(context: RouteContext): ReadHandler {
     operation: acl.roleList,
     format: 'acl roles',
     args: ({ query }, target) => ACLRoleListRequest.of({ ...target, Policy: query.get('policy') ?? '' }),
-    present: ({ Roles }) => asJson(() => (Roles ?? []).map(ACLRole.toJson)),
+    present: ({ Roles }) => asJsonList(() => Roles, ACLRole.toJson),
   })
 }
 
@@ -255,7 +255,7 @@ function tokensHandler(context: RouteContext): ReadHandler {
         AuthMethod: query.get('authmethod') ?? '',
         ServiceName: query.get('servicename') ?? '',
       }),
-    present: ({ Tokens }) => asJson(() => (Tokens ?? []).map(ACLTokenListStub.toJson)),
+    present: ({ Tokens }) => asJsonList(() => Tokens, ACLTokenListStub.toJson),
   })
 }
 

@@ -24,7 +24,7 @@ import {
 import { catalog, internal } from '#endpoints'
 import { jsonAnswer } from '../http/answer.ts'
 import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { isTranslated, nodeOverWan, serviceNodeOverWan, serviceOverWan } from '../wan-addresses.ts'
@@ -118,10 +118,10 @@ function nodesHandler(context: RouteContext): Handler {
         Source: sourceOf(query, target.Datacenter, context.agentNode),
       }),
     present: ({ Nodes }, { datacenter }) =>
-      asJson(() => {
-        const nodes = Nodes ?? []
-        return (isTranslated(context, datacenter) ? nodes.map(nodeOverWan) : nodes).map(Node.toJson)
-      }),
+      asJsonList(
+        () => Nodes,
+        (node) => Node.toJson(isTranslated(context, datacenter) ? nodeOverWan(node) : node),
+      ),
   })
 }
 
@@ -148,12 +148,10 @@ function serviceHandler(context: RouteContext, connect: boolean): Handler {
     format: 'catalog service',
     args: (request, target) => ({ ...serviceArgs(context, request, target), Connect: connect }),
     present: ({ ServiceNodes }, { datacenter }) =>
-      asJson(() => {
-        const instances = ServiceNodes ?? []
-        return (isTranslated(context, datacenter) ? instances.map(serviceNodeOverWan) : instances).map(
-          ServiceNode.toJson,
-        )
-      }),
+      asJsonList(
+        () => ServiceNodes,
+        (each) => ServiceNode.toJson(isTranslated(context, datacenter) ? serviceNodeOverWan(each) : each),
+      ),
   })
 }
 
@@ -218,6 +216,6 @@ function gatewayServicesHandler(context: RouteContext): Handler {
     format: 'catalog gateway-services',
     args: (request, target) =>
       ServiceSpecificRequest.of({ ...target, ServiceName: nameOf(request, 'Missing gateway name') }),
-    present: (reply) => asJson(() => (reply.Services ?? []).map(GatewayService.toJson)),
+    present: (reply) => asJsonList(() => reply.Services, GatewayService.toJson),
   })
 }

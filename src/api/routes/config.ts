@@ -14,7 +14,7 @@ import { configEntry } from '#endpoints'
 import { decodeEntryJson, meshError } from '#mesh'
 import { apiError } from '../errors.ts'
 import { jsonAnswer, TEXT_TYPE } from '../http/answer.ts'
-import { asJson, type Presented } from '../http/read-plan.ts'
+import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES, uintParameter } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
@@ -93,7 +93,7 @@ function entriesOfKind(context: RouteContext) {
     operation: configEntry.list,
     format: 'config entries',
     args: (request, target) => ConfigEntryQuery.of({ ...target, Kind: wordsOf(request).kind }),
-    present: ({ Entries }) => asJson(() => (Entries ?? []).map(configEntryToJson)),
+    present: ({ Entries }) => asJsonList(() => Entries, configEntryToJson),
   })
 }
 
@@ -102,7 +102,7 @@ function allEntries(context: RouteContext) {
     operation: configEntry.listAll,
     format: 'config entries',
     args: (_, target) => ConfigEntryListAllRequest.of({ ...target, Kinds: CONFIG_ENTRY_KINDS }),
-    present: ({ Entries }) => asJson(() => Entries.map(configEntryToJson)),
+    present: ({ Entries }) => asJsonList(() => Entries, configEntryToJson),
   })
 }
 

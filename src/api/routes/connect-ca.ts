@@ -15,7 +15,7 @@ import { askerAt, connectCa, internal, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { bareAnswer, EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
 import { guardedWait, type Need, rightsOf } from './agent-rights.ts'
@@ -47,7 +47,7 @@ function dumpHandler(context: RouteContext): Handler {
     format: ({ query }) => `service dump ${query.get('kind') ?? ''}`,
     args: ({ query }, target) =>
       ServiceDumpRequest.of({ ...target, ServiceKind: query.get('kind') ?? '', UseServiceKind: true, NodesOnly: true }),
-    present: (reply) => asJson(() => (reply.Nodes ?? []).map(CheckServiceNode.toJson)),
+    present: (reply) => asJsonList(() => reply.Nodes, CheckServiceNode.toJson),
   })
 }
 

@@ -11,7 +11,7 @@ import {
 } from '#codec'
 import { coordinate } from '#endpoints'
 import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
-import { asJson, type Presented } from '../http/read-plan.ts'
+import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
@@ -46,7 +46,7 @@ function nodesHandler(context: RouteContext): Handler {
     args: ({ query }, target) =>
       DCSpecificRequest.of({ ...target, Source: QuerySource.of({ Segment: query.get('segment') ?? '' }) }),
     present: (reply, request) =>
-      asJson(() => (reply.Coordinates ?? []).filter(inSegment(request)).map(NodeCoordinate.toJson)),
+      asJsonList(() => (reply.Coordinates ?? []).filter(inSegment(request)), NodeCoordinate.toJson),
   })
 }
 

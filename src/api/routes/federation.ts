@@ -18,7 +18,7 @@ import { federationState, followPrimary, status } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
 import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
-import { asJson, type Presented } from '../http/read-plan.ts'
+import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { recovering } from './agent-rights.ts'
@@ -123,7 +123,7 @@ function statesHandler(context: RouteContext): Handler {
     operation: federationState.list,
     format: 'federation-states',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJson(() => (reply.States ?? []).map(FederationState.toJson)),
+    present: (reply) => asJsonList(() => reply.States, FederationState.toJson),
   })
 }
 

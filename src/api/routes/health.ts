@@ -11,7 +11,7 @@ import {
 import { health } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJsonList } from '../http/read-plan.ts'
 import { parseBool } from '../http/request.ts'
 import type { Handler, PlanRequest, Route } from '../http/route.ts'
 import { instanceOverWan, isTranslated } from '../wan-addresses.ts'
@@ -32,7 +32,7 @@ export function healthRoutes(context: RouteContext): Route[] {
 }
 
 function checkList(checks: readonly ReturnType<typeof HealthCheck.of>[] | null) {
-  return asJson(() => (checks ?? []).map(HealthCheck.toJson))
+  return asJsonList(() => checks, HealthCheck.toJson)
 }
 
 function nodeHandler(context: RouteContext): Handler {
@@ -110,14 +110,13 @@ function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingr
     },
     present: (reply, request) => {
       const passing = onlyPassing(request)
-      return asJson(() => {
-        const nodes = reply.Nodes ?? []
-        const wanted = passing
-          ? nodes.filter((node) => node.Checks?.every((check) => check.Status === 'passing') ?? true)
-          : nodes
-        const instances = isTranslated(context, request.datacenter) ? wanted.map(instanceOverWan) : wanted
-        return instances.map((instance) => CheckServiceNode.toJson(shownInstance(instance)))
-      })
+      const isAfar = isTranslated(context, request.datacenter)
+      const wanted = (nodes: readonly CheckServiceNode[]) =>
+        passing ? nodes.filter((node) => node.Checks?.every((check) => check.Status === 'passing') ?? true) : nodes
+      return asJsonList(
+        () => wanted(reply.Nodes ?? []),
+        (instance) => CheckServiceNode.toJson(shownInstance(isAfar ? instanceOverWan(instance) : instance)),
+      )
     },
   })
 }

@@ -13,7 +13,7 @@ import {
 import { intention as intentions } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { jsonAnswer } from '../http/answer.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { overwrite } from './overwrite.ts'
@@ -85,7 +85,11 @@ function listHandler(context: RouteContext): Handler {
     operation: intentions.list,
     format: 'intentions',
     args: (_, target) => IntentionListRequest.of(target),
-    present: ({ Intentions }) => asJson(() => Shown.toJson(Intentions ?? [])),
+    present: ({ Intentions }) =>
+      asJsonList(
+        () => Intentions,
+        (each) => each && Intention.toJson(each),
+      ),
   })
 }
 

@@ -5,7 +5,7 @@ import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { jsonAnswer } from '../http/answer.ts'
-import { asJson, type Presented, type ReadTraits } from '../http/read-plan.ts'
+import { asJson, asJsonList, type Presented, type ReadTraits } from '../http/read-plan.ts'
 import { type ApiRequest, isSet, uintParameter } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
@@ -73,7 +73,10 @@ function getTree(context: RouteContext) {
     args: (request, target) => KeyRequest.of({ ...target, Key: request.rest }),
     present: ({ Entries }) => {
       if (Entries === null || Entries.length === 0) return NOT_FOUND
-      return asJson(() => Entries.map((entry) => DirEntry.toJson(shown(entry))))
+      return asJsonList(
+        () => Entries,
+        (entry) => DirEntry.toJson(shown(entry)),
+      )
     },
   })
 }
@@ -88,7 +91,10 @@ function getKeys(context: RouteContext) {
     present: ({ Keys }, { rest }) => {
       // A prefix without keys is not found; a store without keys is an empty list.
       if ((Keys ?? []).length === 0 && rest !== '') return NOT_FOUND
-      return asJson(() => Keys ?? [])
+      return asJsonList(
+        () => Keys,
+        (key) => key,
+      )
     },
   })
 }

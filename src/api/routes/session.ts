@@ -5,7 +5,7 @@ import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, Ses
 import { session } from '#endpoints'
 import { DEFAULT_LOCK_DELAY_NS } from '#state'
 import { jsonAnswer, textAnswer } from '../http/answer.ts'
-import { asJson, type Presented } from '../http/read-plan.ts'
+import { asJsonList, type Presented } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
@@ -86,7 +86,7 @@ function renewHandler(context: RouteContext): Handler {
   })
 }
 
-const presented = ({ Sessions }: IndexedSessions): Presented => asJson(() => (Sessions ?? []).map(Session.toJson))
+const presented = ({ Sessions }: IndexedSessions): Presented => asJsonList(() => Sessions, Session.toJson)
 
 function infoHandler(context: RouteContext): Handler {
   const args = (request: PlanRequest, how: ReadTarget) => SessionSpecificRequest.of({ ...how, ...both(idOf(request)) })

@@ -15,7 +15,7 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { health, internal } from '#endpoints'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import type { Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
@@ -56,14 +56,14 @@ export function summaryRoutes(context: RouteContext): Route[] {
     operation: internal.nodeDump,
     format: 'node summaries',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: (reply) => asJson(() => (reply.Dump ?? []).map(summarizeNode)),
+    present: (reply) => asJsonList(() => reply.Dump, summarizeNode),
   })
   const instances = readRoute(context, {
     operation: health.serviceNodes,
     format: 'instance summaries',
     args: (request, target) =>
       ServiceSpecificRequest.of({ ...target, ServiceName: nameOf(request, 'Missing service name') }),
-    present: (reply) => asJson(() => (reply.Nodes ?? []).map(summarizeInstance)),
+    present: (reply) => asJsonList(() => reply.Nodes, summarizeInstance),
   })
   const failing = readRoute(context, {
     operation: health.checksInState,

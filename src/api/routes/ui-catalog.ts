@@ -17,7 +17,7 @@ import {
 } from '#codec'
 import { internal, serviceBehind } from '#endpoints'
 import { jsonAnswer } from '../http/answer.ts'
-import { asJson } from '../http/read-plan.ts'
+import { asJson, asJsonList } from '../http/read-plan.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 import { SIDECAR, summarize } from './ui-summary.ts'
@@ -28,13 +28,13 @@ export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] 
     operation: internal.serviceDump,
     format: 'ui services',
     args: (_, target) => ServiceDumpRequest.of(target),
-    present: (reply) => asJson(() => summaries(reply)),
+    present: (reply) => asJsonList(() => servicesOf(reply), summaryOf),
   })
   const nodes = readRoute(context, {
     operation: internal.nodeDump,
     format: 'ui nodes',
     args: (_, target) => DCSpecificRequest.of(target),
-    present: ({ Dump }) => asJson(() => (Dump ?? []).map(nodeJson)),
+    present: ({ Dump }) => asJsonList(() => Dump, nodeJson),
   })
   const node = readRoute(context, {
     operation: internal.nodeInfo,
@@ -88,7 +88,14 @@ function overviewHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-function summaries({ Nodes, Gateways }: IndexedNodesWithGateways): readonly object[] {
+interface GatheredService {
+  readonly name: string
+  readonly instances: readonly CheckServiceNode[]
+  readonly sidecars: readonly CheckServiceNode[] | undefined
+  readonly isLinked: boolean
+}
+
+function servicesOf({ Nodes, Gateways }: IndexedNodesWithGateways): readonly GatheredService[] {
   const all = Nodes ?? []
   const sidecars = Map.groupBy(
     all.filter(({ Service }) => Service?.Kind === SIDECAR),
@@ -99,10 +106,19 @@ function summaries({ Nodes, Gateways }: IndexedNodesWithGateways): readonly obje
     one < other ? -1 : 1,
   )
   return byName.map(([name, instances]) => ({
-    ...summarize(name, { instances, sidecars: sidecars.get(name) }),
-    ConnectedWithProxy: sidecars.has(name),
-    ConnectedWithGateway: linked.has(name),
+    name,
+    instances,
+    sidecars: sidecars.get(name),
+    isLinked: linked.has(name),
   }))
+}
+
+function summaryOf({ name, instances, sidecars, isLinked }: GatheredService): object {
+  return {
+    ...summarize(name, { instances, sidecars }),
+    ConnectedWithProxy: sidecars !== undefined,
+    ConnectedWithGateway: isLinked,
+  }
 }
 
 /** The services behind a gateway, each once, though it may have several ports there. */

@@ -1,0 +1,44 @@
+/**
+ * Bodies in gzip, long ones in steps.
+ *
+ * Source: RFC 1952, and RFC 1951 for blocks that follow each other.
+ */
+import { constants, crc32, deflateRawSync, gzipSync } from 'node:zlib'
+import type { HeaderList } from './answer.ts'
+import type { Steps } from './long-work.ts'
+
+/** Bodies below it are not worth compressing; what Consul's handler uses. */
+export const GZIP_MIN_BYTES = 1400
+/** What one step compresses, by itself: deflate looks back for an eighth of that, so little is lost. */
+export const GZIP_STEP_BYTES = 262_144
+const LEVEL = 4
+/** Deflate, without a name or a time, made on Unix. */
+const HEADER = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3])
+
+export function gzipBytes(body: Buffer): Buffer {
+  return gzipSync(body, { level: LEVEL })
+}
+
+export function* gzipInSteps(body: Buffer): Steps<Buffer> {
+  if (body.length <= GZIP_STEP_BYTES) return gzipBytes(body)
+  const parts = [HEADER]
+  let checksum = 0
+  for (let at = 0; at < body.length; at += GZIP_STEP_BYTES) {
+    const part = body.subarray(at, at + GZIP_STEP_BYTES)
+    const left = Math.ceil((body.length - at - part.length) / GZIP_STEP_BYTES)
+    // A flush ends at a whole byte, and does not mark its block as the last.
+    parts.push(
+      deflateRawSync(part, { level: LEVEL, finishFlush: left > 0 ? constants.Z_SYNC_FLUSH : constants.Z_FINISH }),
+    )
+    checksum = crc32(part, checksum)
+    if (left > 0) yield left
+  }
+  const trailer = Buffer.alloc(8)
+  trailer.writeUInt32LE(checksum, 0)
+  trailer.writeUInt32LE(body.length % 2 ** 32, 4)
+  return Buffer.concat([...parts, trailer])
+}
+
+export function gzipHeaders(headers: HeaderList): HeaderList {
+  return ['Content-Encoding', 'gzip', ...headers]
+}

@@ -1,0 +1,130 @@
+/** Long answers are written while other requests go on, and are the same bytes as if they were written at once. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { type Clock, ManualClock, seededRandom, systemClock } from '#base'
+import { DirEntry } from '#codec'
+import { ask, serveApi, twoDatacenters } from '../fixture.ts'
+import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
+import { jsonBytes, jsonListBytes, STEP_ITEMS } from './json-bytes.ts'
+import { LongWork, MAX_PAUSED, MOMENT_MS, type Steps } from './long-work.ts'
+
+/** A clock by which each step takes a whole moment. */
+function slowClock(): Clock {
+  let nowMs = 0
+  return {
+    wallMs: () => systemClock.wallMs(),
+    after: (delayMs, task) => systemClock.after(delayMs, task),
+    every: (periodMs, task) => systemClock.every(periodMs, task),
+    nowMs: () => {
+      nowMs += MOMENT_MS
+      return nowMs
+    },
+  }
+}
+
+function* counting(name: string, steps: number, ended: string[] = []): Steps<string> {
+  for (let left = steps; left > 0; left--) yield left
+  ended.push(name)
+  return name
+}
+
+test('work that is over within a moment is there at once', () => {
+  assert.equal(new LongWork(new ManualClock()).run(counting('short', 1_000)), 'short')
+})
+
+test('short work does not wait behind long work, nor long work for ever behind short work', async () => {
+  const work = new LongWork(slowClock())
+  const ended: string[] = []
+  const long = work.run(counting('long', 50, ended))
+  for (let count = 0; count < 100 && !ended.includes('long'); count++) await work.run(counting('short', 2, ended))
+  assert.equal(ended[0], 'short')
+  assert.ok(ended.includes('long'))
+  assert.equal(await long, 'long')
+})
+
+test('work that fails after a pause fails alone', async () => {
+  const work = new LongWork(slowClock())
+  function* failing(): Steps<never> {
+    yield 1
+    throw new Error('too long')
+  }
+  const [failed, other] = [work.run(failing()), work.run(counting('other', 5))]
+  await assert.rejects(failed, /too long/)
+  assert.equal(await other, 'other')
+})
+
+test('only so much work is half done at a time', async () => {
+  const work = new LongWork(slowClock())
+  const paused = Array.from({ length: MAX_PAUSED }, () => work.run(counting('paused', 3)))
+  assert.ok(paused.every((each) => each instanceof Promise))
+  assert.equal(work.run(counting('further', 3)), 'further')
+  await Promise.all(paused)
+})
+
+test('a list in steps has the bytes of one that is written at once, whatever its length and items', async () => {
+  const random = seededRandom(1)
+  const work = new LongWork(slowClock())
+  const values = [null, '', '<ä>\u2028]', [], {}, { a: [1, { b: ']\n' }] }, 1.5]
+  for (let length = 0; length <= 3 * STEP_ITEMS + 1; length++) {
+    const items = Array.from({ length }, () => values[random.int(values.length)])
+    for (const pretty of [false, true]) {
+      assert.equal(
+        String(await work.run(jsonListBytes(items, (item) => item, pretty))),
+        String(jsonBytes(items, pretty)),
+      )
+    }
+  }
+})
+
+test('a body that is zipped in steps unzips to the same bytes', async () => {
+  const work = new LongWork(slowClock())
+  const text = Buffer.from(
+    seededRandom(2)
+      .bytes(2 * GZIP_STEP_BYTES)
+      .toString('hex'),
+  )
+  for (const length of [1, 2, 3].flatMap((steps) => [-1, 0, 1].map((more) => steps * GZIP_STEP_BYTES + more))) {
+    const body = text.subarray(0, length)
+    assert.ok(gunzipSync(await work.run(gzipInSteps(body))).equals(body), `${length} bytes`)
+  }
+})
+
+test('a long list holds up no write, and shows the data of the moment at which it was asked for', async (t) => {
+  const keys = 200 * STEP_ITEMS
+  const federation = await twoDatacenters()
+  const { endpoints, state } = federation.dc1
+  const server = await serveApi(endpoints, { clock: slowClock() })
+  t.after(async () => {
+    await server.close()
+    await federation.close()
+  })
+  for (let first = 0; first < keys; first += 64) {
+    await state.write((tx) => {
+      for (let at = first; at < first + 64; at++)
+        tx.putKv(DirEntry.of({ Key: `list/${at}`, Value: Buffer.from('old') }))
+    })
+  }
+  const { toJson } = DirEntry
+  for (const [at, query] of ['', '&consistent', '&pretty', '&index=1'].entries()) {
+    const isZipped = at % 2 === 1
+    const Key = `list/${keys - 1 - at}`
+    // The list has begun when its first entry is shown.
+    const { promise: begun, resolve } = Promise.withResolvers<void>()
+    const shown = t.mock.method(DirEntry, 'toJson', (entry: DirEntry) => {
+      resolve()
+      return toJson(entry)
+    })
+    const listing = ask(server.port, 'GET', `/v1/kv/list?recurse${query}`, {
+      headers: isZipped ? { 'Accept-Encoding': 'gzip' } : {},
+    })
+    await begun
+    await state.write((tx) => tx.putKv(DirEntry.of({ Key, Value: Buffer.from('new') })))
+    assert.ok(shown.mock.callCount() < keys, `the write has waited for the list "${query}"`)
+    const { body } = await listing
+    shown.mock.restore()
+    const entries: { Key: string; Value: string }[] = JSON.parse(String(isZipped ? gunzipSync(body) : body))
+    assert.equal(entries.length, keys)
+    assert.equal(entries.find((entry) => entry.Key === Key)?.Value, btoa('old'))
+  }
+})
