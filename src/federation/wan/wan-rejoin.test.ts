@@ -78,3 +78,23 @@ test('WanRejoin leaves a new datacenter to gossip at first, and does not join a 
   assert.equal(asked.size, 17)
   rejoin.stop()
 })
+
+test('WanRejoin asks one datacenter where it is not alone, and more only while none answers', () => {
+  const clock = new ManualClock()
+  const asked = new Set<string>()
+  const members = [{ tags: { dc: 'dc1' } }, { tags: { dc: 'dc2' } }]
+  const join = async ([target = '']: readonly string[]) => {
+    asked.add(target)
+    return { joined: 0, errors: ['no gateway'] }
+  }
+  const wan = { members: () => members, join }
+  const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
+  rejoin.follow(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
+  clock.advance(4_000)
+  const counts = Array.from({ length: 6 }, () => {
+    clock.advance(1_000)
+    return asked.size
+  })
+  assert.deepEqual(counts, [1, 3, 7, 15, 31, 47])
+  rejoin.stop()
+})

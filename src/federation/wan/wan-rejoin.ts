@@ -13,7 +13,7 @@ import { WanJoin } from './wan-join.ts'
 const WATCH_MS = 1_000
 /** Gossip tells of a new datacenter within this time. Without it, a thousand others would all join a new one. */
 const GOSSIP_MS = 5_000
-/** Datacenters that are joined anew in one look: whoever answers first tells of the others. */
+/** The most datacenters that are joined anew in one look. */
 const MAX_AT_A_TIME = 16
 
 export interface WanRejoinDependencies {
@@ -60,12 +60,14 @@ export class WanRejoin {
     }
     const nowMs = this.#dependencies.clock.nowMs()
     const missing = new Map<string, number>()
-    let left = MAX_AT_A_TIME
+    // Alone in the pool, nobody can tell us.
+    const isAlone = this.#inPool().size <= 1
+    // One answer mostly tells of all others, and each carries the whole pool: more are asked only as those before stay unanswered.
+    let left = isAlone ? MAX_AT_A_TIME : Math.min(MAX_AT_A_TIME, 1 + this.#joins.size)
     for (const name of this.#datacenters) {
       if (this.#joins.has(name) || this.#isThere(name)) continue
       const sinceMs = this.#missing.get(name) ?? nowMs
-      // Alone in the pool, nobody can tell us.
-      const isDue = this.#there.size <= 1 || nowMs - sinceMs >= GOSSIP_MS
+      const isDue = isAlone || nowMs - sinceMs >= GOSSIP_MS
       if (isDue && left-- > 0) this.#join(name)
       else missing.set(name, sinceMs)
     }
@@ -79,12 +81,17 @@ export class WanRejoin {
   }
 
   #isThere(datacenter: string): boolean {
+    return this.#inPool().has(datacenter)
+  }
+
+  /** The datacenters that have a member in the pool. */
+  #inPool(): ReadonlySet<string | undefined> {
     const members = this.#dependencies.wan.members()
     if (members !== this.#members) {
       this.#members = members
       this.#there = new Set(members.map(({ tags }) => tags.dc))
     }
-    return this.#there.has(datacenter)
+    return this.#there
   }
 
   /** Tries all that are missing at once: gateways have changed. */
