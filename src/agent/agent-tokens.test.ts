@@ -30,6 +30,16 @@ test('AgentTokens remembers what was set, for its owner alone', () => {
   assert.equal(again.get('agent'), 'other')
 })
 
+test('a token that cannot be remembered is in use, and whoever has used the one before is told', () => {
+  const dataDir = newDirectory()
+  const tokens = open(dataDir, true, { default: 'before' })
+  const heard: string[] = []
+  tokens.onSet((kind) => heard.push(tokens.get(kind)))
+  rmSync(dataDir, { recursive: true })
+  assert.throws(() => tokens.set('default', 'after'), { code: 'TOKENS_NOT_WRITTEN' })
+  assert.deepEqual(heard, ['after'])
+})
+
 test('a token that was replaced stays replaced after a reload and a restart, and the log names the setting', () => {
   const dataDir = newDirectory()
   const lines: string[] = []

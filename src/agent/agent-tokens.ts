@@ -96,8 +96,9 @@ export class AgentTokens {
   set(kind: TokenKind, token: string): void {
     if (token.length > MAX_TOKEN_CHARACTERS) throw agentError('TOKEN_TOO_LONG', { limit: MAX_TOKEN_CHARACTERS })
     this.#set[kind] = token
-    if (this.#options.persist) this.#write()
+    // It is in use also where it cannot be remembered.
     this.#tell(kind)
+    if (this.#options.persist) this.#write()
   }
 
   onSet(listener: (kind: TokenKind) => void): void {
