@@ -19,7 +19,7 @@ const LOOK_MS = 30_000
 const CALL_MS = 5_000
 /** How long it may take to write a file of 8 GiB anew, on a slow disk. */
 const DEFRAGMENT_MS = 600_000
-/** Shares of the quota. From this size of a file on, history is kept for three minutes instead of ten. */
+/** Shares of the quota. From this size of a file on, history is kept for about three minutes instead of ten. */
 const SHORT_HISTORY = 0.6
 /** From so much free space in a file on, it is given back. */
 const WORTH_IT = 0.25
