@@ -1,8 +1,9 @@
 /**
  * What grows with the catalog: a server with 1,000, 10,000 and 100,000 instances, 25 of each service and ten on each node, each with a
- * check. Memory of an instance, CPU of a registration and of a read that nothing is known of, and the time of a restart.
+ * check. Memory of an instance, CPU of a registration and of a read with a filter of its own, the time of a restart, and how long a
+ * list of all checks holds up a write.
  *
- * Yardstick: the same work on the smallest catalog.
+ * Yardstick: the same work on the smallest catalog; for the write, the time of the list.
  */
 import { rmSync } from 'node:fs'
 import { Agent, request } from 'node:http'
@@ -12,6 +13,7 @@ import { HealthCheck, Node, NodeService } from '#codec'
 import { State } from '#state'
 import { openSqlite } from '#store'
 import { ServerProcess, temporaryDirectory } from '../test/e2e-agent/server-process.ts'
+import { median } from './child.ts'
 import { cpuUsOf, memoryOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
@@ -19,8 +21,13 @@ const SIZES = [1_000, 10_000, 100_000] as const
 const OF_SERVICE = 25
 const OF_NODE = 10
 const WRITERS = 32
-/** How many registrations and reads are measured at each size. */
+/** How many registrations and reads a round has. */
 const MEASURED = 1_000
+/** Of which the median counts: in the first ones a server compiles its code. */
+const ROUNDS = 9
+/** As many as the smallest catalog has, so that each is read equally often in all. */
+const READ_SERVICES = SIZES[0] / OF_SERVICE
+const LISTS = 3
 /** Long enough for what a load has left to be collected. */
 const SETTLE_MS = 10_000
 
@@ -81,7 +88,7 @@ function register(client: Client, at: number): Promise<void> {
 }
 
 /** Writes instances into the data of a server that does not run: asked one by one, a server takes minutes for them. */
-export async function fill(dataDir: string, from: number, to: number): Promise<void> {
+async function fill(dataDir: string, from: number, to: number): Promise<void> {
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const engine = await openSqlite({ directory: join(dataDir, 'store') })
   const state = await State.open({ ...base, engine, datacenter: 'dc1' })
@@ -109,6 +116,26 @@ interface Measured {
   readonly memoryBytes: number
   readonly registrationUs: number
   readonly readUs: number
+  readonly listMs: number
+  readonly heldUpMs: number
+}
+
+/** Asks for all checks anew, and writes one key after the other meanwhile. @returns the time of the list, and of the slowest write */
+async function listBesideWrites(client: Client, round: number): Promise<{ listMs: number; heldUpMs: number }> {
+  const startedMs = performance.now()
+  let [listMs, heldUpMs] = [0, 0]
+  const listing = client.ask('GET', `/v1/health/state/any?filter=Name!=round${round}`).finally(() => {
+    listMs = performance.now() - startedMs
+  })
+  const writing = async () => {
+    while (listMs === 0) {
+      const askedMs = performance.now()
+      await client.ask('PUT', '/v1/kv/x', String(askedMs))
+      heldUpMs = Math.max(heldUpMs, performance.now() - askedMs)
+    }
+  }
+  await Promise.all([listing, writing()])
+  return { listMs, heldUpMs }
 }
 
 async function measure(dataDir: string, size: number): Promise<Measured> {
@@ -123,15 +150,34 @@ async function measure(dataDir: string, size: number): Promise<Measured> {
   }
   await sleep(SETTLE_MS)
   const memoryBytes = memoryOf(server.pid)
-  const registrationUs = await cpuOfEach((at) => register(client, size + at))
-  // Each query string is a question of its own, so that nothing is known of its answer.
-  const step = Math.floor(size / MEASURED)
-  const readUs = await cpuOfEach((at) =>
-    client.ask('GET', `/v1/health/service/${serviceOf(at * step)}?filter=Service.Port!=${at}`),
-  )
+  const [registrationsUs, readsUs, lists] = [
+    [] as number[],
+    [] as number[],
+    [] as { listMs: number; heldUpMs: number }[],
+  ]
+  for (let round = 0; round < ROUNDS; round++) {
+    registrationsUs.push(await cpuOfEach((at) => register(client, size + at)))
+    await client.all(nodeOf(size), nodeOf(size + MEASURED), (node) =>
+      client.ask('PUT', '/v1/catalog/deregister', JSON.stringify({ Node: `node-${node}` })),
+    )
+  }
+  for (let round = 0; round < ROUNDS; round++) {
+    // Each filter is a question of its own, so that its answer is not there yet.
+    const path = (at: number) =>
+      `/v1/health/service/${serviceOf(((at % READ_SERVICES) * size) / READ_SERVICES)}?filter=Service.ID!=id${round}x${at}`
+    readsUs.push(await cpuOfEach((at) => client.ask('GET', path(at))))
+  }
+  for (let round = 0; round < LISTS; round++) lists.push(await listBesideWrites(client, round))
   client.close()
   await server.stop()
-  return { startMs, memoryBytes, registrationUs, readUs }
+  return {
+    startMs,
+    memoryBytes,
+    registrationUs: median(registrationsUs),
+    readUs: median(readsUs),
+    listMs: median(lists.map(({ listMs }) => listMs)),
+    heldUpMs: median(lists.map(({ heldUpMs }) => heldUpMs)),
+  }
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
@@ -140,7 +186,6 @@ export async function run(): Promise<readonly BenchResult[]> {
   try {
     let from = 0
     for (const size of SIZES) {
-      // The measured registrations stay there, too.
       await fill(directory, from, size)
       measured.push(await measure(directory, size))
       from = size
@@ -176,6 +221,9 @@ export async function run(): Promise<readonly BenchResult[]> {
       small.readUs,
       flat,
     ),
+    benchResult(`slowest write while all ${many} checks are listed; the list`, 'ms', large.heldUpMs, large.listMs, {
+      ratioAtMost: 0.2,
+    }),
     benchResult(`restart with ${many} instances until it serves`, 's', large.startMs / 1_000, undefined, {
       valueAtMost: 5,
     }),

@@ -1,5 +1,5 @@
 /**
- * What a member costs in a pool of thousands, and how long a federation of hundreds of datacenters takes to agree: simulated, in one
+ * What a member costs in a pool of thousands, and how long a federation of a thousand datacenters takes to agree: simulated, in one
  * process, on simulated time (test/simulation/).
  *
  * Yardstick of a member's cost: members of the same pool that know a tenth of it, in the same seconds. They send and get as much, so
@@ -18,8 +18,9 @@ const MEASURED_MS = 30_000
 /** A step that took longer was interrupted by the machine. */
 const INTERRUPTED_MS = 1
 
-const DATACENTERS = 200
-/** Between the starts of two datacenters. */
+const DATACENTERS = 1_000
+/** So many start at once, with such a pause after them. */
+const TOGETHER = 10
 const START_MS = 100
 const MAX_AGREE_MS = 600_000
 
@@ -65,7 +66,7 @@ async function agreement(): Promise<readonly BenchResult[]> {
   }
   for (let index = 1; index <= DATACENTERS; index++) {
     network.add(`dc${index}`, 1)
-    await network.run(START_MS)
+    if (index % TOGETHER === 0) await network.run(START_MS)
   }
   const start = await untilAgreed()
   const [, moving] = network.datacenters.values()
