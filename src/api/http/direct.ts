@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import type { Clock, HanseError } from '#base'
 import type { Answer } from './answer.ts'
 import { Exchange } from './exchange.ts'
+import { holdEnd } from './held-end.ts'
 import type { KnownRequest } from './known-requests.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 import type { WholeRequest } from './whole-request.ts'
@@ -82,6 +83,10 @@ export class DirectExchange extends Exchange {
   onGone(callback: () => void): void {
     if (this.#state === 'due') this.#onGone.push(callback)
     else if (this.#state === 'left') callback()
+  }
+
+  stayFor(work: Promise<unknown>): void {
+    holdEnd(this.#socket, work)
   }
 
   answeredBy(known: KnownRequest): void {

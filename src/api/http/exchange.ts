@@ -46,6 +46,8 @@ export abstract class Exchange implements ReadCaller {
 
   abstract onGone(callback: () => void): void
 
+  abstract stayFor(work: Promise<unknown>): void
+
   /** Writes the answer, unless there is one already or nobody to read it. */
   protected abstract write(answer: Answer): void
 

@@ -7,6 +7,7 @@ import { CollectedBytes } from '#net'
 import { apiError } from '../errors.ts'
 import type { Answer } from './answer.ts'
 import { Exchange } from './exchange.ts'
+import { holdEnd } from './held-end.ts'
 import type { KnownRequest } from './known-requests.ts'
 
 /** A larger body is taken only from those who have a use for it: who may write something. */
@@ -74,6 +75,10 @@ export class Incoming extends Exchange {
     // Destroyed by its end, or because whoever asked has left already.
     if (response.destroyed) tell()
     else response.on('close', tell)
+  }
+
+  stayFor(work: Promise<unknown>): void {
+    holdEnd(this.request.socket, work)
   }
 
   answeredBy(known: KnownRequest): void {

@@ -1,13 +1,18 @@
 /** Long answers are written while other requests go on, and are the same bytes as if they were written at once. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { text as textOf } from 'node:stream/consumers'
+import { type TestContext, test } from 'node:test'
+import { connect as connectTls } from 'node:tls'
 import { gunzipSync } from 'node:zlib'
 import { type Clock, ManualClock, seededRandom, systemClock } from '#base'
-import { DirEntry } from '#codec'
+import { createCertificate, createCertificateAuthority, DirEntry } from '#codec'
 import { ask, serveApi, twoDatacenters } from '../fixture.ts'
 import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes, STEP_ITEMS } from './json-bytes.ts'
 import { LongWork, MAX_PAUSED, MOMENT_MS, type Steps } from './long-work.ts'
+import { get } from './raw-client-fixture.ts'
 
 /** A clock by which each step takes a whole moment. */
 function slowClock(): Clock {
@@ -90,8 +95,8 @@ test('a body that is zipped in steps unzips to the same bytes', async () => {
   }
 })
 
-test('a long list holds up no write, and shows the data of the moment at which it was asked for', async (t) => {
-  const keys = 200 * STEP_ITEMS
+/** Serves so many keys under `list/`, by a clock that lets each step pause. */
+async function serveList(t: TestContext, keys: number) {
   const federation = await twoDatacenters()
   const { endpoints, state } = federation.dc1
   const server = await serveApi(endpoints, { clock: slowClock() })
@@ -105,6 +110,12 @@ test('a long list holds up no write, and shows the data of the moment at which i
         tx.putKv(DirEntry.of({ Key: `list/${at}`, Value: Buffer.from('old') }))
     })
   }
+  return { server, state }
+}
+
+test('a long list holds up no write, and shows the data of the moment at which it was asked for', async (t) => {
+  const keys = 200 * STEP_ITEMS
+  const { server, state } = await serveList(t, keys)
   const { toJson } = DirEntry
   for (const [at, query] of ['', '&consistent', '&pretty', '&index=1'].entries()) {
     const isZipped = at % 2 === 1
@@ -126,5 +137,37 @@ test('a long list holds up no write, and shows the data of the moment at which i
     const entries: { Key: string; Value: string }[] = JSON.parse(String(isZipped ? gunzipSync(body) : body))
     assert.equal(entries.length, keys)
     assert.equal(entries.find((entry) => entry.Key === Key)?.Value, btoa('old'))
+  }
+})
+
+test('who ends its half of the connection with its question gets a long list, and then the end', async (t) => {
+  const { server, state } = await serveList(t, 40 * STEP_ITEMS)
+  const { certPem: cert, keyPem: key } = createCertificate({ ca: createCertificateAuthority(), commonName: 'server' })
+  const host = '127.0.0.1'
+  const tls = { cert, key, requestCert: false, rejectUnauthorized: false }
+  const { port } = await server.server.listen({ host, port: 0, tls })
+  const list = (query = '') => get(`/v1/kv/list?keys${query}`)
+  const ways = [
+    { text: list(), answers: 1 },
+    { text: list('&consistent'), answers: 1 },
+    { text: 'GET /v1/kv/list?keys HTTP/1.0\r\n\r\n', answers: 1 },
+    { text: list(), answers: 1, isKept: true },
+    { text: list() + list('&pretty'), answers: 2 },
+    // Who waits for a change has left by its end.
+    { text: list() + list('&index=999999999'), answers: 1 },
+  ]
+  for (const isSecure of [false, true]) {
+    for (const [at, { text, answers, isKept }] of ways.entries()) {
+      await state.write((tx) => tx.putKv(DirEntry.of({ Key: `list/new/${isSecure}/${at}` })))
+      const socket = isSecure
+        ? connectTls({ host, port, rejectUnauthorized: false })
+        : connect({ host, port: server.port })
+      if (isKept) {
+        socket.write(get('/v1/status/leader'))
+        await once(socket, 'data')
+      }
+      const received = await textOf(socket.end(text))
+      assert.equal(received.split(`"list/new/${isSecure}/${at}"`).length - 1, answers, `way ${at}, TLS: ${isSecure}`)
+    }
   }
 })

@@ -58,6 +58,8 @@ export interface ReadCaller {
   onGone(callback: () => void): void
   /** Ends with the caller; made only when needed. */
   readonly signal: AbortSignal
+  /** Tells that the answer is being written: who has only ended its half of the connection still gets it. */
+  stayFor(work: Promise<unknown>): void
   /** Takes an answer that was not there at once. */
   deliver(answer: Answer): void
 }
@@ -184,6 +186,7 @@ class Plan<A, R> implements ReadPlan {
         this.#prepared = prepared
         return this.#answer(prepared, gzip, false)
       }
+      caller.stayFor(prepared)
       // Not kept: what a plan holds is counted when it is asked. The next request finds the bytes with the shared answer.
       void prepared
         .then((late) => this.#answer(late, gzip, false))
@@ -204,11 +207,13 @@ class Plan<A, R> implements ReadPlan {
     try {
       const reply = await context.endpoints.call(operation, args, caller)
       const presented = present(reply)
-      const body = presented.kind === 'json' ? await presented.write(pretty, context.work) : undefined
+      const body =
+        presented.kind === 'json' ? await awaitedBy(caller, presented.write(pretty, context.work)) : undefined
       const note = context.endpoints.localTokenNote(args.Token, args.Datacenter)
       const plain = this.#compose(presented, reply, body)
       const answer = note === undefined ? plain : { ...plain, headers: [...plain.headers, LOCAL_TOKEN_HEADER, note] }
-      return isToZip(answer, gzip) ? zippedAs(answer, await context.work.run(gzipInSteps(answer.body))) : answer
+      if (!isToZip(answer, gzip)) return answer
+      return zippedAs(answer, await awaitedBy(caller, context.work.run(gzipInSteps(answer.body))))
     } catch (thrown) {
       return this.#error(thrown)
     }
@@ -268,6 +273,11 @@ class Plan<A, R> implements ReadPlan {
     const missing = thrown instanceof HanseError && thrown.status === 404
     return errorAnswer(thrown, this.#options.metaOnError && !missing ? ERROR_META : [])
   }
+}
+
+function awaitedBy(caller: ReadCaller, bytes: Buffer | Promise<Buffer>): Buffer | Promise<Buffer> {
+  if (bytes instanceof Promise) caller.stayFor(bytes)
+  return bytes
 }
 
 const isToZip = ({ body }: Answer, gzip: boolean): boolean => gzip && body.length >= GZIP_MIN_BYTES

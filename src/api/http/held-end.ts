@@ -1,0 +1,46 @@
+/**
+ * A client may end its half of a connection with its question, as `nc` does. node:http ends the other half as soon as it hears of
+ * that, so it hears of it only once an answer that is being written has gone out.
+ */
+import type { Socket } from 'node:net'
+
+const ends = new WeakMap<Socket, HeldEnd>()
+
+/** Keeps the end of the client from node:http until `work` is over, and what is made of it at once is written. */
+export function holdEnd(socket: Socket, work: Promise<unknown>): void {
+  const end = ends.get(socket) ?? new HeldEnd(socket)
+  ends.set(socket, end)
+  end.holdFor(work)
+}
+
+class HeldEnd {
+  readonly #socket: Socket
+  readonly #listeners: (() => void)[]
+  #holds = 0
+
+  constructor(socket: Socket) {
+    this.#socket = socket
+    this.#listeners = socket.readableEnded ? [] : (socket.listeners('end') as (() => void)[])
+    socket.removeAllListeners('end').once('end', () => this.#pass())
+    // One with TLS would end by itself.
+    socket.allowHalfOpen = true
+  }
+
+  holdFor(work: Promise<unknown>): void {
+    const release = () => {
+      setImmediate(() => {
+        this.#holds--
+        this.#pass()
+      })
+    }
+    this.#holds++
+    work.then(release, release)
+  }
+
+  #pass(): void {
+    const socket = this.#socket
+    // The parser of a connection that is closed may be reading another one by now.
+    if (this.#holds > 0 || !socket.readableEnded || socket.destroyed) return
+    for (const listener of this.#listeners.splice(0)) listener.call(socket)
+  }
+}
