@@ -72,6 +72,7 @@ export const apply = writeOperation({
     const work = kvWrite(Op)
     if (work === undefined) throw invalid(`Invalid KVS operation "${Op}"`)
     checkEntry(Op, DirEnt, maxValueBytes)
+    if (isOfTree(Op)) await state.consistent()
     try {
       return (await state.write((tx) => work(tx, DirEnt))).value
     } catch (error) {
@@ -79,6 +80,14 @@ export const apply = writeOperation({
     }
   },
 })
+
+/**
+ * Whether an `Op` goes by the list of keys below a prefix. A key that has not arrived here is no condition of a commit, so a write
+ * with such an `Op` first waits for all that other servers have answered.
+ */
+export function isOfTree(op: string): boolean {
+  return op === 'delete-tree' || op === 'get-tree'
+}
 
 function isSessionError(error: unknown): boolean {
   return stateError.is(error, 'STATE_SESSION_INVALID', 'STATE_SESSION_MISSING')

@@ -11,6 +11,7 @@ import type { ReadTx, WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { catchUp, contactOf, freshEnough, stamped } from '../freshness.ts'
 import { type CallContext, callOperation, writeOperation } from '../operation.ts'
+import { isOfTree } from './kvs.ts'
 import {
   readCheck,
   readNode,
@@ -124,6 +125,7 @@ export const apply = writeOperation({
   async run(context, args) {
     const ops = opsOf(args)
     const parts = partsOf(context)
+    if (ops.some(({ KV }) => KV !== null && isOfTree(KV.Verb))) await context.state.consistent()
     try {
       const work = (tx: WriteTx) => ({
         pending: tx.pendingIndex,
