@@ -2,14 +2,16 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { DirEntry, TxnOp } from '#codec'
+import { ACLToken, DirEntry, TxnOp } from '#codec'
 import { type Engine, openMemory } from '#store'
 import { lagging } from '../store/lagging-fixture.ts'
 import { seedAcls } from './acl/bootstrap.ts'
+import { tokenSet } from './acl/tokens.ts'
 import { type Datacenter, federation } from './fixture.ts'
 import { kvs, txn } from './index.ts'
 
 const Token = 'aaaaaaaa-0000-4000-8000-00000000000a'
+const SecretID = 'bbbbbbbb-0000-4000-8000-00000000000b'
 
 const put = ({ state }: Datacenter, Key: string) => state.write((tx) => tx.putKv(DirEntry.of({ Key })))
 const keysOf = ({ state }: Datacenter) => state.read((tx) => tx.kv.keys('')).value
@@ -64,4 +66,12 @@ test('a transaction that writes shows a tree with that key', async (t) => {
     Results?.map(({ KV }) => KV?.Key),
     ['tree/new', 'tree/old', 'z'],
   )
+})
+
+test('a secret that another server has just given to a token is not given to a second one', async (t) => {
+  const { first, late } = await twoServers(t)
+  const create = ({ endpoints }: Datacenter, AccessorID: string) =>
+    endpoints.call(tokenSet, tokenSet.args.of({ ACLToken: ACLToken.of({ AccessorID, SecretID }), Create: true, Token }))
+  await create(first, 'cccccccc-0000-4000-8000-00000000000c')
+  await assert.rejects(create(late, 'dddddddd-0000-4000-8000-00000000000d'), /SecretID is already in use/)
 })

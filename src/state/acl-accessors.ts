@@ -79,6 +79,8 @@ export interface AclReads {
 /** Puts and deletes return whether anything changed. */
 export interface AclWrites {
   putAclToken(token: ACLToken): boolean
+  /** Keeps two servers from giving one secret to two tokens at a time. Called before the token is put. */
+  claimAclSecret(secret: string): void
   deleteAclToken(accessor: string): boolean
   putAclPolicy(policy: ACLPolicy): boolean
   deleteAclPolicy(id: string): boolean
@@ -160,6 +162,10 @@ export function aclWrites(plan: Plan): AclWrites {
   }
   return {
     putAclToken: (token) => plan.put(plan.tables().aclTokens, tokenKey(token.AccessorID), token),
+    claimAclSecret(secret) {
+      const { aclTokens } = plan.tables()
+      if (!aclTokens.bucket('secret', secret)?.size) plan.takeGuard(`${aclTokens.name}:${secret}`)
+    },
     deleteAclToken: (accessor) => plan.delete(plan.tables().aclTokens, tokenKey(accessor)),
     putAclPolicy: (policy) => putNamed(plan.tables().aclPolicies, policyKey(policy.ID), policy),
     deleteAclPolicy: (id) => plan.delete(plan.tables().aclPolicies, policyKey(id)),

@@ -205,6 +205,7 @@ function modulesOf(context: CallContext) {
 async function write({ state }: CallContext, make: (tx: WriteTx) => ACLToken): Promise<ACLToken> {
   const { value } = await state.write((tx) => {
     const token = make(tx)
+    tx.claimAclSecret(token.SecretID)
     tx.putAclToken(token)
     return token
   })
