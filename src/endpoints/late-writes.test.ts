@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { ACLToken, DirEntry, TxnOp } from '#codec'
+import { ACLAuthMethod, ACLToken, DirEntry, TxnOp } from '#codec'
 import { type Engine, openMemory } from '#store'
 import { lagging } from '../store/lagging-fixture.ts'
+import { authMethodDelete } from './acl/auth-methods.ts'
 import { seedAcls } from './acl/bootstrap.ts'
 import { tokenSet } from './acl/tokens.ts'
 import { type Datacenter, federation } from './fixture.ts'
@@ -74,4 +75,11 @@ test('a secret that another server has just given to a token is not given to a s
     endpoints.call(tokenSet, tokenSet.args.of({ ACLToken: ACLToken.of({ AccessorID, SecretID }), Create: true, Token }))
   await create(first, 'cccccccc-0000-4000-8000-00000000000c')
   await assert.rejects(create(late, 'dddddddd-0000-4000-8000-00000000000d'), /SecretID is already in use/)
+})
+
+test('an auth method that another server has just made is deleted', async (t) => {
+  const { first, late } = await twoServers(t)
+  await first.state.write((tx) => tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'pods', Type: 'jwt' })))
+  await late.endpoints.call(authMethodDelete, authMethodDelete.args.of({ AuthMethodName: 'pods', Token }))
+  assert.deepEqual(late.state.read((tx) => tx.aclAuthMethods.all()).value, [])
 })

@@ -100,6 +100,8 @@ export const authMethodDelete = writeOperation({
   async run(context, { AuthMethodName }) {
     requireTokens(context)
     const { state } = context
+    // Another server may have made it a moment ago.
+    await state.consistent()
     const method = state.read((tx) => tx.aclAuthMethods.get(AuthMethodName)).value
     if (method === undefined) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'auth method' })
     await deleteTokens(state, method.Name)
