@@ -1,5 +1,4 @@
 /** What proxies ask at the gRPC ports. */
-import { onFirstUse } from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import { DELTA_PATH, loadAnswers } from '#xds'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
@@ -24,14 +23,14 @@ export function startGrpcServices(
 ): () => void {
   const load = async (): Promise<ReadonlyMap<string, GrpcHandler>> => {
     const { dataplaneServices, ResourceEncoder, serveDelta } = await loadAnswers()
-    const encoder = onFirstUse(() => ResourceEncoder.load())
+    const encoder = loadedOnce(() => ResourceEncoder.load())
     const delta = { rulesets, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
     return new Map([
       ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
       [DELTA_PATH, (call) => serveDelta(delta, call)],
     ])
   }
-  const loaded = onFirstUse(load)
+  const loaded = loadedOnce(load)
   // Not a generator with `yield*`, which would keep the last answer of each Envoy until there is another.
   const serve = async (call: GrpcCall) => {
     const methods = await loaded()
@@ -45,6 +44,18 @@ export function startGrpcServices(
   started.add(certificate, (running) => running.stop())
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
   return () => grpc.ports.open({ serve, streamed: new Set([DELTA_PATH]), tls: () => certificate.shown() })
+}
+
+/** Loads for all who ask, and anew after a failure: the process may have had too many files open just then. */
+function loadedOnce<T>(load: () => Promise<T>): () => Promise<T> {
+  let loading: Promise<T> | undefined
+  return () => {
+    loading ??= load().catch((error: unknown) => {
+      loading = undefined
+      throw error
+    })
+    return loading
+  }
 }
 
 /** As all servers of gRPC say it: clients find out by the text what there is. */
