@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { after, before, beforeEach, test } from 'node:test'
 import { type Clock, ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { NodeService, PreparedQuery, PreparedQueryRequest, RegisterRequest, ServiceQuery } from '#codec'
+import { ACLToken, NodeService, PreparedQuery, PreparedQueryRequest, RegisterRequest, ServiceQuery } from '#codec'
 import { catalog, preparedQuery } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { MAX_PENDING, Responder } from './responder.ts'
@@ -230,4 +230,19 @@ test('a node whose name has dots is found under it, and instances and addresses 
   assert.equal(additionals[0]?.name, target)
   assert.equal((await ask(target)).answers[0]?.data, '10.1.1.2')
   assert.equal((await ask('2.1.1.10.in-addr.arpa', 'PTR')).answers[0]?.data, target)
+})
+
+test('addresses of others go to the recursors where the primary is asked for the token of DNS, also in vain', async (t) => {
+  const guarded = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny' } })
+  t.after(() => guarded.close())
+  const token = 'aaaaaaaa-0000-4000-8000-00000000000a'
+  await guarded.dc1.state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: token, SecretID: token })))
+  const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
+  const settings = { ...DEFAULT_DNS_SETTINGS, recursors: [first.address], recursorTimeoutMs: 10_000 }
+  const secondary = new Responder({ ...base, endpoints: guarded.dc2.endpoints }, settings)
+  const question = other.encode({ id: 1, flags: 0x100, questions: [{ type: 'PTR', name: '1.2.0.192.in-addr.arpa' }] })
+  await secondary.respond(question, 'udp', '', token)
+  guarded.fail('dc1', 'unreachable')
+  await secondary.respond(question, 'udp', '', token.replace('a', 'b'))
+  assert.deepEqual(first.asked, ['1.2.0.192.in-addr.arpa PTR', '1.2.0.192.in-addr.arpa PTR'])
 })

@@ -9,6 +9,7 @@ import type { aclError } from '#acl'
 import { type Clock, codeOf, type ErrorCode, ipToBytes, type Logger, messageOf, parseDuration } from '#base'
 import {
   type CheckServiceNode,
+  DCSpecificRequest,
   type Node,
   NodeSpecificRequest,
   PreparedQueryExecuteRequest,
@@ -17,7 +18,15 @@ import {
   QuerySource,
   ServiceSpecificRequest,
 } from '#codec'
-import { catalog, type Endpoints, type endpointError, health, preparedQuery, type ReadOperation } from '#endpoints'
+import {
+  catalog,
+  type Endpoints,
+  type endpointError,
+  health,
+  internal,
+  preparedQuery,
+  type ReadOperation,
+} from '#endpoints'
 import { calledName, upstreamId } from '#mesh'
 import type { netError } from '#net'
 import { instanceOverWan, isTranslated, nodeOverWan } from '../wan-addresses.ts'
@@ -89,7 +98,7 @@ export class Resolver {
   constructor(options: ResolverOptions, settings: DnsSettings) {
     this.settings = settings
     this.#options = options
-    this.#reverse = new ReverseNames(options.endpoints)
+    this.#reverse = new ReverseNames(options.endpoints.datacenter)
   }
 
   /**
@@ -175,11 +184,15 @@ export class Resolver {
     return wants(type, found.type) ? resolution({ units: [alone(found)] }) : resolution({ additional: [found] })
   }
 
-  #pointer(address: string, domain: string, { token }: Asked): Resolution {
-    const { name, sources } = this.#reverse.nameOf(address, token)
-    if (name === undefined) return this.#nameError(domain, sources)
-    const data = { kind: 'name', name: wireName(`${name}.${domain}`) } as const
-    return resolution({ units: [alone(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))], sources })
+  #pointer(address: string, domain: string, asked: Asked): Resolution | Promise<Resolution> {
+    const args = DCSpecificRequest.of({ Datacenter: this.#options.endpoints.datacenter, AllowStale: true })
+    return this.#read(internal.nodeDump, args, asked, ({ reply, source }) => {
+      const sources = source && [source]
+      const name = this.#reverse.nameOf(address, reply)
+      if (name === undefined) return this.#nameError(domain, sources)
+      const data = { kind: 'name', name: wireName(`${name}.${domain}`) } as const
+      return resolution({ units: [alone(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))], sources })
+    })
   }
 
   #node(

@@ -18,6 +18,8 @@ import type { DnsSettings } from './settings.ts'
 export const MAX_PENDING = 1024
 const QR_BIT = 0x80
 const COUNTS_AT = 10
+/** What is found, after a wait, of an address that the recursors are to be asked for. */
+const NOT_OURS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
 
 export interface ResponderOptions {
   readonly endpoints: Endpoints
@@ -137,7 +139,9 @@ export class Responder {
     }
     const client = networkOf(asker)
     this.#pending.take(client, place)?.abort()
-    return found.then(encode).finally(() => {
+    const answer = (late: Resolution) =>
+      late === NOT_OURS ? this.#forward(question, { message, transport, asker }) : encode(late)
+    return found.then(answer).finally(() => {
       this.#answered(startedMs)
       this.#pending.leave(client, place)
     })
@@ -152,8 +156,11 @@ export class Responder {
     if (question.class !== CLASS_IN) return resolution({ rcode: RCODE.REFUSED, authoritative: false })
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, asked)
-    const isUnknownAddress = lookup.kind === 'reverse' && settings.recursors.length > 0
-    if (isUnknownAddress && !(found instanceof Promise) && found.rcode === RCODE.NXDOMAIN) return 'foreign'
+    if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
+      // Also after a failure: the addresses of others must not lose their names while the primary is gone.
+      if (found instanceof Promise) return found.then((late) => (late.rcode === RCODE.NOERROR ? late : NOT_OURS))
+      if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
+    }
     const follow = (known: Resolution) => this.#hosts.follow(question, known, asked, settings)
     return found instanceof Promise ? found.then(follow) : follow(found)
   }

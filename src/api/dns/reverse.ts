@@ -3,49 +3,39 @@
  *
  * The tables by address are made once per answer that they come from, and go with it.
  */
-import { DCSpecificRequest, type IndexedNodeDump } from '#codec'
-import { type Endpoints, internal } from '#endpoints'
+import type { IndexedNodeDump } from '#codec'
 import { nameText } from './message.ts'
-import type { Source } from './resolution.ts'
+
+type Nodes = NonNullable<IndexedNodeDump['Dump']>
 
 export class ReverseNames {
-  readonly #endpoints: Endpoints
-  readonly #tables = new WeakMap<object, ReadonlyMap<string, string>>()
+  readonly #datacenter: string
+  readonly #tables = new WeakMap<Nodes, ReadonlyMap<string, string>>()
 
-  constructor(endpoints: Endpoints) {
-    this.#endpoints = endpoints
+  constructor(datacenter: string) {
+    this.#datacenter = datacenter
   }
 
-  /** The name without the domain, and what it depends on. */
-  nameOf(
-    address: string,
-    Token: string,
-  ): {
-    readonly name: string | undefined
-    readonly sources: readonly Source[] | undefined
-  } {
-    const { datacenter } = this.#endpoints
-    const args = DCSpecificRequest.of({ Datacenter: datacenter, AllowStale: true, Token })
-    const live = this.#endpoints.live(internal.nodeDump, args)
-    if (live === undefined) return { name: undefined, sources: undefined }
-    let table = this.#tables.get(live.reply)
+  /** The name without the domain. */
+  nameOf(address: string, { Dump }: IndexedNodeDump): string | undefined {
+    if (Dump === null) return undefined
+    let table = this.#tables.get(Dump)
     if (table === undefined) {
-      table = tableOf(live.reply, datacenter)
-      this.#tables.set(live.reply, table)
+      table = tableOf(Dump, this.#datacenter)
+      this.#tables.set(Dump, table)
     }
-    return { name: table.get(address), sources: [live] }
+    return table.get(address)
   }
 }
 
-function tableOf({ Dump }: IndexedNodeDump, datacenter: string): Map<string, string> {
+function tableOf(nodes: Nodes, datacenter: string): Map<string, string> {
   const names = new Map<string, string>()
-  for (const { Services } of Dump ?? []) {
+  for (const { Services } of nodes) {
     for (const { Address, Service } of Services ?? []) {
       if (Address !== '' && !names.has(Address)) names.set(Address, `${nameText(Service)}.service.${datacenter}`)
     }
   }
   // Nodes come last, so that they win over services.
-  for (const { Address, Node } of [...(Dump ?? [])].reverse())
-    names.set(Address, `${nameText(Node)}.node.${datacenter}`)
+  for (const { Address, Node } of [...nodes].reverse()) names.set(Address, `${nameText(Node)}.node.${datacenter}`)
   return names
 }

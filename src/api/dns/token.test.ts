@@ -46,13 +46,13 @@ const allow = (policy: 'read' | 'deny') =>
     tx.putAclToken(ACLToken.of({ AccessorID: TOKEN, SecretID: TOKEN, Policies: [{ ID: POLICY, Name: '' }] }))
   })
 
-async function ask(name: string): Promise<string> {
+async function ask(name: string, of = responder): Promise<string> {
   const question = oracle.encode({
     id: 1,
     flags: 0x100,
     questions: [{ type: name.endsWith('arpa') ? 'PTR' : 'A', name }],
   })
-  const { rcode, answers } = oracle.decode((await responder.respond(question, 'udp')) ?? Buffer.alloc(0))
+  const { rcode, answers } = oracle.decode((await of.respond(question, 'udp')) ?? Buffer.alloc(0))
   return `${rcode} ${answers.map(({ data }) => data).join()}`
 }
 
@@ -78,4 +78,13 @@ test('the kept answer for a service ends when a policy denies it', async () => {
   assert.equal(await ask('payroll.service.consul'), 'NOERROR 10.0.0.1')
   await allow('deny')
   assert.equal(await ask('payroll.service.consul'), 'NXDOMAIN ')
+})
+
+test('an address has its name where the primary has to say what the token of DNS may see', async () => {
+  await allow('read')
+  const { endpoints, state } = federation.dc2
+  await state.write((tx) => tx.putNode(Node.of({ Node: 'far', Address: '10.2.0.1' })))
+  const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
+  const secondary = new Responder({ ...base, endpoints, token: () => TOKEN }, DEFAULT_DNS_SETTINGS)
+  assert.equal(await ask('1.0.2.10.in-addr.arpa', secondary), 'NOERROR far.node.dc2.consul')
 })
