@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
+import { connect } from 'node:net'
 import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLToken } from '#codec'
@@ -11,7 +12,7 @@ import { seedAcls } from '#endpoints'
 import { openMemory } from '#store'
 import { federation as datacenters } from '../../endpoints/datacenters-fixture.ts'
 import { lagging } from '../../store/lagging-fixture.ts'
-import { ask, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { ask, emptyAgent, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 
 const READS = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const BEARER = 'bbbbbbbb-0000-4000-8000-00000000000b'
@@ -72,6 +73,31 @@ for (const path of ['/v1/agent/monitor', '/v1/agent/metrics/stream']) {
     await again.cut
   })
 }
+
+test('no stream begins for who has left while the primary was asked for the token', async (context) => {
+  const { dc1, dc2 } = federation
+  await dc1.state.write((tx) => {
+    tx.putAclPolicy(policy('agent_prefix "" { policy = "read" }'))
+    tx.putAclToken(ACLToken.of({ AccessorID: BEARER, SecretID: BEARER, Policies: [{ ID: READS, Name: 'reads' }] }))
+  })
+  const agent = emptyAgent()
+  const monitor = context.mock.method(agent, 'monitor')
+  const secondary = await serveApi(dc2.endpoints, { agent })
+  context.after(() => secondary.close())
+  const left = Promise.withResolvers<void>()
+  const handle = dc1.endpoints.handle.bind(dc1.endpoints)
+  context.mock.method(dc1.endpoints, 'handle', (...call: Parameters<typeof handle>) =>
+    left.promise.then(() => handle(...call)),
+  )
+  const socket = connect(secondary.port, '127.0.0.1').resume()
+  await once(socket.end(`GET /v1/agent/monitor HTTP/1.1\r\nHost: a\r\nX-Consul-Token: ${BEARER}\r\n\r\n`), 'close')
+  // By the time this is answered, the server has closed its end, too.
+  await ask(secondary.port, 'GET', '/v1/status/leader')
+  left.resolve()
+  const { status } = await ask(secondary.port, 'GET', '/v1/agent/metrics', { headers: { 'X-Consul-Token': BEARER } })
+  assert.equal(status, 200)
+  assert.equal(monitor.mock.callCount(), 0)
+})
 
 test('an agent that is behind changes nothing for a token that was deleted a moment ago', async (context) => {
   const acl = { enabled: true, defaultPolicy: 'deny' } as const

@@ -43,6 +43,8 @@ export function guarded(context: RouteContext, need: Need, handler: Handler): Ha
   if (handler.kind === 'stream') {
     const run: StreamHandler['run'] = async (request, response) => {
       need(await rightsOf(context, request), request)
+      // Its reader may have left while the primary was asked, and then nothing would ever end it.
+      if (response.closed) return
       endWithRights(context, need, request, response)
       await handler.run(request, response)
     }
