@@ -239,6 +239,7 @@ export class Endpoints {
   }
 
   async #callOther<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
+    if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
     const target = elsewhere(operation, args, this.#site)
     if (target !== undefined) {
       return decode(
@@ -273,6 +274,7 @@ export class Endpoints {
     options: CallOptions & WireContext,
   ): Promise<Buffer> {
     checkCaller(operation, args, options, this)
+    if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
     const target = elsewhere(operation, args, this.#site)
     if (target !== undefined) {
       refuseAsPrimary(operation, args, this)
@@ -309,9 +311,20 @@ export class Endpoints {
   async #latest(rightsNow: () => Rights | Promise<Rights>): Promise<Rights> {
     const rights = await rightsNow()
     if (rights === ALL_RIGHTS) return rights
-    const { state, clock, ports } = this.#options
-    await catchUp({ state, clock, freshness: ports.freshness }, QueryOptions.of())
+    await this.#catchUp()
     return rightsNow()
+  }
+
+  #catchUp(): Promise<void> {
+    const { state, clock, ports } = this.#options
+    return catchUp({ state, clock, freshness: ports.freshness }, QueryOptions.of())
+  }
+
+  /** Whether a call for this datacenter would go to the primary only because a record is not here. */
+  #mayBeMisrouted<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
+    if (operation.missesRecord === undefined || this.datacenter === this.primaryDatacenter) return false
+    const named = datacenterOf(args)
+    return (named === '' || named === this.datacenter) && operation.missesRecord(args, this.#facts)
   }
 
   /** As #forward(), for a read. What the primary says of a token in place of this datacenter gives its bearer rights here. */

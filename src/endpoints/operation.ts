@@ -163,6 +163,11 @@ export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A,
    * whether the caller's rights still stand.
    */
   readonly beyondTables?: boolean
+  /**
+   * Whether `inPrimary` goes by a record that is not here. Another server may have just made it, so the store is asked before the
+   * call is sent to the primary.
+   */
+  missesRecord?(args: A, facts: Facts): boolean
   run(context: CallContext, args: A): Promise<R>
 }
 

@@ -228,7 +228,7 @@ test('a server that is behind signs, sends and shows nothing for a token that wa
   )
 })
 
-test('a login at a server that is behind gives nothing by a method or a rule that was deleted a moment ago', async () => {
+test('a login at a server that is behind gives nothing by a method or a rule that was deleted a moment ago', async (t) => {
   const { state } = first.of('dc1')
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const pem = keys.publicKey.export({ type: 'spki', format: 'pem' }).toString()
@@ -247,7 +247,9 @@ test('a login at a server that is behind gives nothing by a method or a rule tha
       tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'Late', Type: 'jwt', Config }))
       tx.putAclBindingRule(ACLBindingRule.of({ ID: WRITER, AuthMethod: 'Late', BindType: 'service', BindName: 'web' }))
     })
-    await behind(change, async ({ endpoints }, _, letGo, committing) => {
+    await behind(change, async ({ endpoints, state: late }, _, letGo, committing) => {
+      // As if it was deleted just after the login had caught up.
+      t.mock.method(late, 'consistent', async () => late.index)
       const Auth = { AuthMethod: 'late', BearerToken, Meta: null }
       const refused = assert.rejects(endpoints.call(login, { Auth, Token: '', Datacenter: '' }), { code })
       await committing

@@ -61,6 +61,8 @@ export const login = writeOperation({
     const identity = await turns.take(networkOf(context.remoteAddress), () =>
       through.login(Auth.BearerToken, context.signal()),
     )
+    // A rule that has not arrived here is no condition of the commit, and the token would lack its grants and denials for good.
+    await state.consistent()
     const { value } = await state.write((tx) => {
       // The method may have gone, or changed, while its provider was asked.
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
@@ -91,6 +93,7 @@ export const logout = writeOperation({
   reply: bool,
   scope: 'datacenter',
   inPrimary: ({ Token }, { look }) => Token !== '' && look((tx) => tx.aclTokens.bySecret(Token))?.Local !== true,
+  missesRecord: ({ Token }, { look }) => Token !== '' && look((tx) => tx.aclTokens.bySecret(Token)) === undefined,
   anyone: 'who has a token may end it',
   async run({ state, acl, clock }, { Token }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})

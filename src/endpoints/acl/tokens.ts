@@ -188,6 +188,7 @@ export const tokenClone = writeOperation({
   reply: ACLToken,
   scope: 'datacenter',
   inPrimary: ({ ACLToken: token }, facts) => isGlobal(token.AccessorID, facts),
+  missesRecord: ({ ACLToken: token }, facts) => isMissing(token.AccessorID, facts),
   authorize: (_, rights, facts) => requireAclWrite(rights, facts),
   run: (context, { ACLToken: { AccessorID, Description } }) =>
     write(context, (tx) => {
@@ -222,12 +223,17 @@ function isGlobal(accessor: string, { look }: Facts): boolean {
   return look((tx) => tx.aclTokens.get(accessor))?.Local !== true
 }
 
+function isMissing(accessor: string, { look }: Facts): boolean {
+  return look((tx) => tx.aclTokens.get(accessor)) === undefined
+}
+
 export const tokenDelete = writeOperation({
   name: 'ACL.TokenDelete',
   args: ACLTokenDeleteRequest,
   reply: string,
   scope: 'datacenter',
   inPrimary: ({ TokenID }, facts) => isGlobal(TokenID, facts),
+  missesRecord: ({ TokenID }, facts) => isMissing(TokenID, facts),
   authorize: (_, rights, facts) => requireAclWrite(rights, facts),
   async run({ state, rights }, { TokenID }) {
     checkLookupId('token', TokenID)
