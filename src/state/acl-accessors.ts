@@ -1,8 +1,8 @@
 /**
  * Accessors of the access control tables: what a ReadTx shows of them, what a WriteTx does with them.
  *
- * Names of policies and roles are unique whatever their case, over several servers too: who takes a name touches its guard.
- * Whether an object is valid is decided by its operations.
+ * Names of policies, roles and auth methods are unique whatever their case, over several servers too: who takes a name touches its
+ * guard. Whether an object is valid is decided by its operations.
  */
 import { foldCase } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
@@ -87,6 +87,7 @@ export interface AclWrites {
   putAclRole(role: ACLRole): boolean
   deleteAclRole(id: string): boolean
   putAclAuthMethod(method: ACLAuthMethod): boolean
+  /** Deletes its binding rules with it, in several transactions where one cannot hold them all. */
   deleteAclAuthMethod(name: string): boolean
   putAclBindingRule(rule: ACLBindingRule): boolean
   deleteAclBindingRule(id: string): boolean
@@ -151,6 +152,9 @@ export function aclReads(source: Source): AclReads {
   }
 }
 
+/** A rule that outlived its auth method would count for the next method of that name. */
+const rulesGuard = (method: string): string => `binding-rules:${method}`
+
 export function aclWrites(plan: Plan): AclWrites {
   /** Two servers cannot give one name to two objects at a time. */
   const putNamed = <T extends { readonly Name: string }>(table: Table<T>, key: string, record: T): boolean => {
@@ -171,9 +175,18 @@ export function aclWrites(plan: Plan): AclWrites {
     deleteAclPolicy: (id) => plan.delete(plan.tables().aclPolicies, policyKey(id)),
     putAclRole: (role) => putNamed(plan.tables().aclRoles, roleKey(role.ID), role),
     deleteAclRole: (id) => plan.delete(plan.tables().aclRoles, roleKey(id)),
-    putAclAuthMethod: (method) => plan.put(plan.tables().aclAuthMethods, authMethodKey(method.Name), method),
-    deleteAclAuthMethod: (name) => plan.delete(plan.tables().aclAuthMethods, authMethodKey(name)),
-    putAclBindingRule: (rule) => plan.put(plan.tables().aclBindingRules, bindingRuleKey(rule.ID), rule),
+    putAclAuthMethod: (method) => putNamed(plan.tables().aclAuthMethods, authMethodKey(method.Name), method),
+    deleteAclAuthMethod(name) {
+      const { aclAuthMethods, aclBindingRules } = plan.tables()
+      plan.relyOnGuard(rulesGuard(name))
+      for (const { key } of [...(aclBindingRules.bucket('method', name) ?? [])]) plan.delete(aclBindingRules, key, true)
+      return plan.delete(aclAuthMethods, authMethodKey(name))
+    },
+    putAclBindingRule(rule) {
+      const changed = plan.put(plan.tables().aclBindingRules, bindingRuleKey(rule.ID), rule)
+      if (changed) plan.touchGuard(rulesGuard(rule.AuthMethod))
+      return changed
+    },
     deleteAclBindingRule: (id) => plan.delete(plan.tables().aclBindingRules, bindingRuleKey(id)),
     putAclBootstrap() {
       const { aclMeta } = plan.tables()

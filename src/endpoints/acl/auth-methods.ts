@@ -37,7 +37,7 @@ import { readOperation, writeOperation } from '../operation.ts'
 import { refuseOvertaken } from '../overtaken.ts'
 import { byName, methodName, requireAclRead, requireAclWrite, requireTokens, storedObjects } from './common.ts'
 
-/** Tokens and binding rules that one transaction deletes with their auth method. */
+/** Tokens that one transaction deletes with their auth method. */
 const DELETED_AT_A_TIME = 64
 
 export const authMethodRead = readOperation({
@@ -105,7 +105,6 @@ export const authMethodDelete = writeOperation({
     const method = state.read((tx) => tx.aclAuthMethods.get(AuthMethodName)).value
     if (method === undefined) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'auth method' })
     await deleteTokens(state, method.Name)
-    await deleteRules(state, method.Name)
     await state.write((tx) => tx.deleteAclAuthMethod(method.Name))
     // Tokens of logins that were under way.
     await deleteTokens(state, method.Name)
@@ -118,17 +117,6 @@ async function deleteTokens(state: CallState, method: string): Promise<void> {
     const { value: left } = await state.write((tx) => {
       const some = tx.aclTokens.ofAuthMethod(method).slice(0, DELETED_AT_A_TIME)
       for (const { AccessorID } of some) tx.deleteAclToken(AccessorID)
-      return some.length
-    })
-    if (left < DELETED_AT_A_TIME) return
-  }
-}
-
-async function deleteRules(state: CallState, method: string): Promise<void> {
-  for (;;) {
-    const { value: left } = await state.write((tx) => {
-      const some = tx.aclBindingRules.ofAuthMethod(method).slice(0, DELETED_AT_A_TIME)
-      for (const { ID } of some) tx.deleteAclBindingRule(ID)
       return some.length
     })
     if (left < DELETED_AT_A_TIME) return
