@@ -53,6 +53,7 @@ export const bootstrapTokens = writeOperation({
         description: BOOTSTRAP_DESCRIPTION,
         createTime,
       })
+      tx.claimAclSecret(token.SecretID)
       tx.putAclToken(token)
       tx.putAclBootstrap()
       return token
@@ -104,6 +105,7 @@ export async function seedAcls(
     const { initialManagement: secret } = options
     if (!options.primary || secret === '' || tx.aclTokens.bySecret(secret) !== undefined) return
     const accessor = uuid(dependencies.random)
+    tx.claimAclSecret(secret)
     tx.putAclToken(managementToken({ accessor, secret, description: INITIAL_MANAGEMENT_DESCRIPTION, createTime }))
     if (tx.aclBootstrapIndex() === undefined) tx.putAclBootstrap()
   })
