@@ -101,11 +101,17 @@ export async function assignVirtualAddresses(state: State): Promise<boolean> {
 
 /** @returns the watch of a reading in which nothing was due */
 async function assignDue(state: State): Promise<Watch | undefined> {
-  const { value: due, watch } = state.read((tx) => dueIn(tx, state.datacenter))
+  const look = () => state.read((tx) => dueIn(tx, state.datacenter))
+  const seen = look()
+  // An address may only seem unused: the lists that say so are no conditions of the commit.
+  if (seen.value.unused.length > 0) await state.consistent()
+  const { value: due, watch } = seen.watch.fired ? look() : seen
   if (!isDue(due)) return watch
   await state.write((tx) => {
     for (const name of due.unused.slice(0, PER_COMMIT)) tx.deleteVirtualAddress(name)
-    giveOut(tx, due.missing.slice(0, PER_COMMIT))
+    // A registration may have given one its address since.
+    const missing = due.missing.slice(0, PER_COMMIT).filter((name) => tx.virtualAddresses.get(name) === undefined)
+    giveOut(tx, missing)
     for (const { node, service } of due.untold.slice(0, PER_COMMIT)) {
       const known = tx.services.get(node.Node, service.ID)
       if (known !== undefined) tx.putService(node.Node, withVirtualAddresses(tx, known))
