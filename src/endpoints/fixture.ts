@@ -72,6 +72,8 @@ export interface FederationOptions {
   readonly acl?: Partial<AclPort>
   /** Where the datacenters are stored; a store in memory for each unless it is given, which its maker closes. */
   readonly engine?: Engine
+  /** As `engine`, for single datacenters by their names. */
+  readonly engines?: Readonly<Record<string, Engine>>
 }
 
 /** The first name is the primary. */
@@ -86,8 +88,9 @@ export async function federation(names: readonly string[], options: FederationOp
   const [primaryDatacenter = ''] = names
   const clock = options.clock ?? systemClock
   for (const name of names) {
-    const engine = options.engine ?? (await openMemory())
-    if (options.engine === undefined) engines.push(engine)
+    const given = options.engines?.[name] ?? options.engine
+    const engine = given ?? (await openMemory())
+    if (given === undefined) engines.push(engine)
     const metrics = new Metrics()
     const log = options.log ?? silentLogger
     const state = await State.open({ engine, clock, log, metrics, datacenter: name })

@@ -1,13 +1,25 @@
 /** Writes that go by a list, at a server that is behind: what another server has answered before counts, though it has not arrived. */
 import assert from 'node:assert/strict'
+import { createSign, generateKeyPairSync } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { ACLAuthMethod, ACLToken, DirEntry, TxnOp } from '#codec'
+import {
+  ACLAuthMethod,
+  ACLBindingRule,
+  ACLToken,
+  DirEntry,
+  encode,
+  ServiceDefaults,
+  TxnOp,
+  VirtualAddress,
+} from '#codec'
 import { type Engine, openMemory } from '#store'
 import { lagging } from '../store/lagging-fixture.ts'
-import { authMethodDelete } from './acl/auth-methods.ts'
+import { authMethodDelete, authMethodSet, bindingRuleSet } from './acl/auth-methods.ts'
 import { seedAcls } from './acl/bootstrap.ts'
-import { tokenSet } from './acl/tokens.ts'
+import { login, logout } from './acl/login.ts'
+import { tokenDelete, tokenSet } from './acl/tokens.ts'
+import { assignVirtualAddresses } from './catalog/virtual-addresses.ts'
 import { type Datacenter, federation } from './fixture.ts'
 import { kvs, txn } from './index.ts'
 
@@ -15,17 +27,31 @@ const Token = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const SecretID = 'bbbbbbbb-0000-4000-8000-00000000000b'
 
 const put = ({ state }: Datacenter, Key: string) => state.write((tx) => tx.putKv(DirEntry.of({ Key })))
+const seed = ({ state }: Datacenter, initialManagement: string) =>
+  seedAcls(state, { clock: systemClock, random: systemRandom }, { primary: true, initialManagement })
 const keysOf = ({ state }: Datacenter) => state.read((tx) => tx.kv.keys('')).value
 const op = (Verb: string, Key: string) => TxnOp.of({ KV: { Verb, DirEnt: DirEntry.of({ Key }) } })
 
+interface Setting {
+  /** "dc1" is the primary. */
+  readonly datacenter?: 'dc1' | 'dc2'
+  /** Writes more that both servers have. */
+  readonly prepare?: (first: Datacenter) => Promise<unknown>
+}
+
 /** Two servers of one store that have the key "tree/old". The late one hears no more until it turns to the store itself. */
-async function twoServers(t: TestContext): Promise<{ first: Datacenter; late: Datacenter }> {
+async function twoServers(
+  t: TestContext,
+  { datacenter = 'dc1', prepare }: Setting = {},
+): Promise<{ first: Datacenter; late: Datacenter }> {
   const inner = await openMemory()
-  const acl = { enabled: true, defaultPolicy: 'deny' } as const
-  const one = await federation(['dc1'], { engine: inner, acl })
-  const first = one.of('dc1')
-  await seedAcls(first.state, { clock: systemClock, random: systemRandom }, { primary: true, initialManagement: Token })
+  const acl = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true } as const
+  const names = [...new Set(['dc1', datacenter])]
+  const one = await federation(names, { engines: { [datacenter]: inner }, acl })
+  const first = one.of(datacenter)
+  await seed(first, Token)
   await put(first, 'tree/old')
+  await prepare?.(first)
   const { engine: held, committing, letGo } = lagging(inner)
   let isStarted = false
   const barrier: Engine['barrier'] = () => {
@@ -33,14 +59,15 @@ async function twoServers(t: TestContext): Promise<{ first: Datacenter; late: Da
     return held.barrier()
   }
   const engine = new Proxy(held, { get: (target, name) => (name === 'barrier' ? barrier : Reflect.get(target, name)) })
-  const other = await federation(['dc1'], { engine, acl })
+  const other = await federation(names, { engines: { [datacenter]: engine }, acl, seed: 2 })
+  if (datacenter !== 'dc1') await seed(other.of('dc1'), Token)
   isStarted = true
   void committing.then(letGo)
   t.after(async () => {
     await Promise.all([one.close(), other.close()])
     await inner.close()
   })
-  return { first, late: other.of('dc1') }
+  return { first, late: other.of(datacenter) }
 }
 
 test('a tree is deleted with the key that another server has just written', async (t) => {
@@ -82,4 +109,113 @@ test('an auth method that another server has just made is deleted', async (t) =>
   await first.state.write((tx) => tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'pods', Type: 'jwt' })))
   await late.endpoints.call(authMethodDelete, authMethodDelete.args.of({ AuthMethodName: 'pods', Token }))
   assert.deepEqual(late.state.read((tx) => tx.aclAuthMethods.all()).value, [])
+})
+
+const AccessorID = 'cccccccc-0000-4000-8000-00000000000c'
+const withSecret = ({ state }: Datacenter) =>
+  state.read((tx) => tx.aclTokens.all().filter((token) => token.SecretID === SecretID)).value
+const putLocalToken = ({ state }: Datacenter) =>
+  state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID, SecretID, Local: true, AuthMethod: 'pods' })))
+
+test('in a secondary, a local token that another server has just made is deleted', async (t) => {
+  const { first, late } = await twoServers(t, { datacenter: 'dc2' })
+  await putLocalToken(first)
+  await late.endpoints.call(tokenDelete, tokenDelete.args.of({ TokenID: AccessorID, Token }))
+  assert.deepEqual(withSecret(late), [])
+})
+
+test('so it is by a logout, which comes from the wire', async (t) => {
+  const { first, late } = await twoServers(t, { datacenter: 'dc2' })
+  await putLocalToken(first)
+  const body = encode(logout.args, logout.args.of({ Token: SecretID, Datacenter: 'dc2' }))
+  await late.endpoints.handle(logout.name, body, { remote: 'client' })
+  assert.deepEqual(withSecret(late), [])
+})
+
+test('a configured first token that another server has just made is not made again', async (t) => {
+  const { first, late } = await twoServers(t)
+  await seed(first, SecretID)
+  await seed(late, SecretID)
+  assert.equal(withSecret(late).length, 1)
+})
+
+const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+
+function setMethod({ endpoints }: Datacenter, Name: string) {
+  const Config = { JWTValidationPubKeys: [keys.publicKey.export({ type: 'spki', format: 'pem' }).toString()] }
+  const AuthMethod = ACLAuthMethod.of({ Name, Type: 'jwt', Config })
+  return endpoints.call(authMethodSet, authMethodSet.args.of({ AuthMethod, Token }))
+}
+
+function bind({ endpoints }: Datacenter, BindName: string) {
+  const BindingRule = ACLBindingRule.of({ AuthMethod: 'pods', BindType: 'service', BindName })
+  return endpoints.call(bindingRuleSet, bindingRuleSet.args.of({ BindingRule, Token }))
+}
+
+function logIn({ endpoints }: Datacenter) {
+  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
+  const nowS = Math.floor(systemClock.wallMs() / 1000)
+  const signed = `${part({ alg: 'ES256', typ: 'JWT' })}.${part({ iat: nowS, nbf: nowS, exp: nowS + 600 })}`
+  const signature = createSign('sha256').update(signed).sign({ key: keys.privateKey, dsaEncoding: 'ieee-p1363' })
+  const Auth = { AuthMethod: 'pods', BearerToken: `${signed}.${signature.toString('base64url')}`, Meta: null }
+  return endpoints.call(login, login.args.of({ Auth }))
+}
+
+test('an auth method that another server has just made is not made again in another spelling', async (t) => {
+  const { first, late } = await twoServers(t)
+  await setMethod(first, 'pods')
+  await setMethod(late, 'Pods')
+  assert.deepEqual(late.state.read((tx) => tx.aclAuthMethods.all().map(({ Name }) => Name)).value, ['pods'])
+})
+
+test('a login goes by the binding rule that another server has just made', async (t) => {
+  const prepare = (first: Datacenter) => setMethod(first, 'pods').then(() => bind(first, 'old'))
+  const { first, late } = await twoServers(t, { prepare })
+  await bind(first, 'new')
+  const { ServiceIdentities } = await logIn(late)
+  assert.deepEqual(ServiceIdentities?.map(({ ServiceName }) => ServiceName).sort(), ['new', 'old'])
+})
+
+test('a binding rule that is made while its auth method is deleted goes with it', async (t) => {
+  const { first, late } = await twoServers(t, { prepare: (first) => setMethod(first, 'pods') })
+  const write = late.state.write.bind(late.state)
+  // Before each step of the deletion, for as long as the method is there.
+  t.mock.method(late.state, 'write', async (...args: Parameters<typeof write>) => {
+    if (first.state.read((tx) => tx.aclAuthMethods.get('pods')).value) await bind(first, 'web')
+    return write(...args)
+  })
+  await late.endpoints.call(authMethodDelete, authMethodDelete.args.of({ AuthMethodName: 'pods', Token }))
+  assert.deepEqual(late.state.read((tx) => tx.aclBindingRules.all()).value, [])
+})
+
+const putDefaults = ({ state }: Datacenter) =>
+  state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Kind: 'service-defaults', Name: 'web' })))
+const putAddress = ({ state }: Datacenter) =>
+  state.write((tx) =>
+    tx.putVirtualAddress(VirtualAddress.of({ Service: 'web', Address: '240.0.0.9', Manual: ['10.0.0.9'] })),
+  )
+const addressOf = ({ state }: Datacenter) => {
+  const held = state.read((tx) => tx.virtualAddresses.get('web')).value
+  return [held?.Address, held?.Manual]
+}
+
+test('the leader leaves a virtual address as it is that another server has just given out', async (t) => {
+  const { first, late } = await twoServers(t, { prepare: putDefaults })
+  await putAddress(first)
+  await assignVirtualAddresses(late.state)
+  assert.deepEqual(addressOf(late), ['240.0.0.9', ['10.0.0.9']])
+})
+
+test('and one that has just come into use again', async (t) => {
+  const { first, late } = await twoServers(t, { prepare: putAddress })
+  await putDefaults(first)
+  await assignVirtualAddresses(late.state)
+  assert.deepEqual(addressOf(late), ['240.0.0.9', ['10.0.0.9']])
+})
+
+test('an auth method goes with more binding rules than one transaction deletes', async (t) => {
+  const { first } = await twoServers(t, { prepare: (first) => setMethod(first, 'pods') })
+  for (let at = 0; at < 200; at++) await bind(first, `web-${at}`)
+  await first.endpoints.call(authMethodDelete, authMethodDelete.args.of({ AuthMethodName: 'pods', Token }))
+  assert.deepEqual(first.state.read((tx) => [...tx.aclBindingRules.all(), ...tx.aclAuthMethods.all()]).value, [])
 })
