@@ -2,11 +2,14 @@
  * A datacenter joins a primary in several attempts: tokens have what its policies and roles say in the primary, no more and no less.
  */
 import assert from 'node:assert/strict'
+import { createSign, generateKeyPairSync } from 'node:crypto'
 import { afterEach, beforeEach, test } from 'node:test'
 import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, policyHash, roleHash, tokenHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import {
+  ACLAuthMethod,
   ACLBindingRule,
+  ACLLoginRequest,
   ACLPolicy,
   ACLPolicySetRequest,
   ACLRole,
@@ -367,3 +370,43 @@ test('what is taken from the anonymous token of the primary meanwhile stays take
   const copy = dc1.state.read((tx) => tx.aclPolicies.byName('apps')).value
   assert.deepEqual(links, [id(7), copy?.ID])
 })
+
+/** Makes the auth method "pods" in the secondary. @returns logs in with it */
+async function podsLogin(): Promise<() => Promise<ACLToken>> {
+  const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const Config = { JWTValidationPubKeys: [keys.publicKey.export({ type: 'spki', format: 'pem' }).toString()] }
+  await dc2.state.write((tx) => tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'pods', Type: 'jwt', Config })))
+  const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
+  const nowS = Math.floor(systemClock.wallMs() / 1000)
+  const signed = `${part({ alg: 'ES256', typ: 'JWT' })}.${part({ iat: nowS, nbf: nowS, exp: nowS + 600 })}`
+  const signature = createSign('sha256').update(signed).sign({ key: keys.privateKey, dsaEncoding: 'ieee-p1363' })
+  const Auth = { AuthMethod: 'pods', BearerToken: `${signed}.${signature.toString('base64url')}`, Meta: null }
+  return () => dc2.endpoints.call(acl.login, ACLLoginRequest.of({ Auth }))
+}
+
+for (const BindType of ['policy', 'role']) {
+  test(`a login between the decision and the first copying keeps what a ${BindType} denies`, async () => {
+    // By their IDs, what allows comes after its copy, and what denies before.
+    const bound = [
+      [id(1).replace(/^1+/, 'ffffffff'), 'all', 'key_prefix "" { policy = "write" }'],
+      [id(1).replace(/^1+/, '00000000'), 'not-private', 'key_prefix "private/" { policy = "deny" }'],
+    ] as const
+    await dc2.state.write((tx) => {
+      for (const [ID, BindName, Rules] of bound) {
+        tx.putAclPolicy(policy(ID, BindName, Rules))
+        tx.putAclRole(role(ID, BindName, [ID]))
+        tx.putAclBindingRule(ACLBindingRule.of({ ID, AuthMethod: 'pods', BindType, BindName }))
+      }
+    })
+    const logIn = await podsLogin()
+    await meet()
+    copies.stop()
+    await follow(true)
+    const { SecretID } = await logIn()
+    const may = () => Promise.all(['a', 'private/x'].map((key) => mayWrite(SecretID, key)))
+    assert.deepEqual(await may(), [true, false])
+    copies.start(dc2.endpoints)
+    await isCopied()
+    assert.deepEqual(await may(), [true, false])
+  })
+}

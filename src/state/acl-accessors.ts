@@ -114,6 +114,16 @@ export function aclReads(source: Source): AclReads {
     const [found] = table.bucket(index, value) ?? []
     return found && one(table, found.key)
   }
+  /**
+   * A secondary has two policies or roles of a name while one from the primary takes the place of the other. The later one stays:
+   * a token that is linked to the earlier one would lose what that denies.
+   */
+  const latestNamed = <T extends { readonly CreateIndex: number }>(table: Table<T>, name: string): T | undefined => {
+    source.see(table.bucketTopic('name', foldCase(name)))
+    const rows = [...(table.bucket('name', foldCase(name)) ?? [])]
+    const [found] = rows.sort((a, b) => b.value.CreateIndex - a.value.CreateIndex)
+    return found && one(table, found.key)
+  }
   const tables = () => source.tables()
   return {
     aclTokens: {
@@ -126,12 +136,12 @@ export function aclReads(source: Source): AclReads {
     },
     aclPolicies: {
       get: (id) => one(tables().aclPolicies, policyKey(id)),
-      byName: (name) => only(tables().aclPolicies, 'name', foldCase(name)),
+      byName: (name) => latestNamed(tables().aclPolicies, name),
       all: () => every(tables().aclPolicies),
     },
     aclRoles: {
       get: (id) => one(tables().aclRoles, roleKey(id)),
-      byName: (name) => only(tables().aclRoles, 'name', foldCase(name)),
+      byName: (name) => latestNamed(tables().aclRoles, name),
       all: () => every(tables().aclRoles),
       ofPolicy: (id) => under(tables().aclRoles, 'policy', foldCase(id)),
     },
