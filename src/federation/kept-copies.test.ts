@@ -15,6 +15,7 @@ import {
   ACLRole,
   ACLRoleSetRequest,
   ACLToken,
+  ACLTokenSetRequest,
   FollowedPrimary,
   FollowPrimaryRequest,
   ServiceDefaults,
@@ -410,3 +411,40 @@ for (const BindType of ['policy', 'role']) {
     assert.deepEqual(await may(), [true, false])
   })
 }
+
+test('a token that is made between the decision and the first copying keeps a denial that it names by its ID', async () => {
+  await dc2.state.write((tx) => void tx.putAclRole(role(ROLE, 'careful', [DENYING])))
+  const { asked, end } = holdBack(acl.roleList.name)
+  await meet()
+  await follow(true)
+  await asked
+  const made = [token(id(7), true, [READ_ONLY, DENYING]), token(id(8), true, [READ_ONLY], [ROLE])]
+  for (const one of made) {
+    const ACLToken = { ...one, SecretID: one.SecretID.replace('4111', '4222') }
+    await dc2.endpoints.call(acl.tokenSet, ACLTokenSetRequest.of({ Create: true, ACLToken, Token }))
+  }
+  end()
+  await eventually('the own policy is gone', () => !dc2.state.read((tx) => tx.aclPolicies.get(DENYING)).value)
+  for (const { SecretID } of made) {
+    const may = await Promise.all(['a', 'secret/x'].map((key) => mayRead(SecretID.replace('4111', '4222'), key)))
+    assert.deepEqual(may, [true, false])
+  }
+})
+
+test('a login before the first copying keeps a denial whose copy has another name', async () => {
+  const denial = 'key_prefix "secret/" { policy = "deny" }'
+  await dc1.state.write((tx) => void tx.putAclPolicy(policy(id(7), 'no-secrets', denial)))
+  await dc2.state.write((tx) => {
+    for (const [n, BindName] of ['apps', 'no-secrets'].entries()) {
+      tx.putAclBindingRule(ACLBindingRule.of({ ID: id(n + 1), AuthMethod: 'pods', BindType: 'policy', BindName }))
+    }
+  })
+  const logIn = await podsLogin()
+  await meet()
+  copies.stop()
+  await follow(true)
+  const { SecretID } = await logIn()
+  copies.start(dc2.endpoints)
+  await isCopied()
+  assert.deepEqual([await mayWrite(SecretID, 'a'), await mayWrite(SecretID, 'secret/x')], [true, false])
+})

@@ -3,7 +3,13 @@
  */
 
 import { type Authorizer, aclError, isExpired, type StoredObjects } from '#acl'
-import { type ACLAuthorizationRequest, ACLAuthorizationResponse, type ACLPolicy, type ACLRole } from '#codec'
+import {
+  type ACLAuthorizationRequest,
+  ACLAuthorizationResponse,
+  type ACLPolicy,
+  type ACLRole,
+  type KeptCopies,
+} from '#codec'
 import type { ReadTx } from '#state'
 import { copiesTokens } from '../acl-port.ts'
 import { endpointError } from '../errors.ts'
@@ -35,6 +41,35 @@ export function storedObjects(tx: ReadTx): StoredObjects {
     authMethodByName: (name) => tx.aclAuthMethods.get(name),
     bindingRuleById: (id) => tx.aclBindingRules.get(id),
   }
+}
+
+/**
+ * The tables as a token that is written sees them. After the decision to follow a primary, the datacenter's own policies and roles
+ * stay until the first copying deletes them. A link to one goes to its copy instead: else the token would lose what it denies.
+ */
+export function objectsForToken(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
+  const stored = storedObjects(tx)
+  const followed = datacenter === primaryDatacenter ? undefined : tx.followedPrimary()
+  if (followed?.Offered !== '' || followed.Copies === null) return stored
+  const { Policies, Roles } = followed.Copies
+  const policy = (own: ACLPolicy | undefined) => copyOf(own, Policies, (id) => stored.policyById(id))
+  const role = (own: ACLRole | undefined) => copyOf(own, Roles, (id) => stored.roleById(id))
+  return {
+    ...stored,
+    policyById: (id) => policy(stored.policyById(id)),
+    policyByName: (name) => policy(stored.policyByName(name)),
+    roleById: (id) => role(stored.roleById(id)),
+    roleByName: (name) => role(stored.roleByName(name)),
+  }
+}
+
+function copyOf<T extends { readonly ID: string }>(
+  own: T | undefined,
+  copies: KeptCopies['Policies'],
+  byId: (id: string) => T | undefined,
+): T | undefined {
+  const id = own && copies?.[own.ID]
+  return id === undefined ? own : (byId(id) ?? own)
 }
 
 /** An auth method's name as it is stored, and as its rules and tokens have it. */

@@ -21,7 +21,7 @@ import { type Clock, networkOf } from '#base'
 import { type ACLAuthMethod, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
 import { writeOperation } from '../operation.ts'
 import { type TurnLimits, Turns } from '../turns.ts'
-import { requireTokens, storedObjects } from './common.ts'
+import { objectsForToken, requireTokens } from './common.ts'
 
 /** How many logins through one auth method run and wait at a time. */
 export const LOGINS: TurnLimits = { running: 64, waiting: 2048 }
@@ -66,7 +66,7 @@ export const login = writeOperation({
     const { value } = await state.write((tx) => {
       // The method may have gone, or changed, while its provider was asked.
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
-      const stored = storedObjects(tx)
+      const stored = objectsForToken(tx, context)
       const matching = matchingRules(tx.aclBindingRules.ofAuthMethod(method.Name), identity, shape)
       // Looked up one by one, each must still be there at the commit: one that was deleted a moment ago gives nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])

@@ -37,7 +37,7 @@ import { type CallContext, readOperation, writeOperation } from '../operation.ts
 import { refuseOvertaken } from '../overtaken.ts'
 import type { Facts, FilteredReply, SharedRights } from '../rights.ts'
 import { linked } from '../token-resolver.ts'
-import { keepsTokens, methodName, requireAclRead, requireAclWrite, storedObjects } from './common.ts'
+import { keepsTokens, methodName, objectsForToken, requireAclRead, requireAclWrite } from './common.ts'
 
 const BY_SECRET = 'secret'
 
@@ -174,7 +174,7 @@ export const tokenSet = writeOperation({
     write(context, (tx) => {
       const { AccessorID, ModifyIndex } = given
       if (CAS) refuseOvertaken(`token "${AccessorID}"`, tx.aclTokens.get(AccessorID), ModifyIndex)
-      const dependencies = { ...modulesOf(context), stored: storedObjects(tx) }
+      const dependencies = { ...modulesOf(context), stored: objectsForToken(tx, context) }
       return Create || given.AccessorID === ''
         ? prepareNewToken(given, dependencies)
         : prepareChangedToken(given, dependencies)
@@ -194,7 +194,7 @@ export const tokenClone = writeOperation({
     write(context, (tx) => {
       const source = tx.aclTokens.get(AccessorID)
       if (source === undefined || isExpired(source, context.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
-      return prepareClone(source, Description, { ...modulesOf(context), stored: storedObjects(tx) })
+      return prepareClone(source, Description, { ...modulesOf(context), stored: objectsForToken(tx, context) })
     }),
 })
 

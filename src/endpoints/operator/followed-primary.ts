@@ -76,10 +76,11 @@ export const followPrimary = writeOperation({
       check: offered,
       decide(tx) {
         const before = offered(tx)
-        const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME, Copies: KeptCopies.of() }
+        const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
         const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
-        tx.putFollowedPrimary(followed)
-        return { before, followed }
+        // Tokens that are written until the first copying are linked to the copies, too (acl/common.ts).
+        tx.putFollowedPrimary({ ...followed, Copies: copies })
+        return { before, followed: { ...followed, Copies: KeptCopies.of() } }
       },
     })
     const { before, followed } = decided

@@ -136,7 +136,9 @@ export class PrimaryIdentity {
    */
   async #write(change: Change, known: FollowedPrimary | undefined): Promise<boolean> {
     // A cluster that was offered before may have got something then, and be back.
-    const Copies = known?.Offered ? null : KeptCopies.of()
+    // What the followed one has got stays noted, since this is written before the first copying deletes the originals.
+    const kept = change.Offered === '' ? known?.Copies : undefined
+    const Copies = known?.Offered ? null : (kept ?? KeptCopies.of())
     const record = FollowedPrimary.of({ Datacenter: this.#datacenter, EndIsNoted: true, Copies, ...change })
     const { value } = await this.#dependencies.state.write((tx) => {
       if (knownPrimary(tx, this.#datacenter)?.ModifyIndex !== known?.ModifyIndex) return false
