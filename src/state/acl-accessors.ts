@@ -15,7 +15,7 @@ import {
   roleKey,
   tokenKey,
 } from './acl-declarations.ts'
-
+import { followedPrimaryKey } from './operator-declarations.ts'
 import type { Plan } from './plan.ts'
 import type { Table } from './table.ts'
 import type { Tables } from './tables.ts'
@@ -81,6 +81,8 @@ export interface AclWrites {
   putAclToken(token: ACLToken): boolean
   /** Keeps two servers from giving one secret to two tokens at a time. Called before the token is put. */
   claimAclSecret(secret: string): void
+  /** Makes the commit fail where another server has put a local token since. Works only while another primary is offered. */
+  relyOnLocalTokens(): void
   deleteAclToken(accessor: string): boolean
   putAclPolicy(policy: ACLPolicy): boolean
   deleteAclPolicy(id: string): boolean
@@ -165,6 +167,9 @@ export function aclReads(source: Source): AclReads {
 /** A rule that outlived its auth method would count for the next method of that name. */
 const rulesGuard = (method: string): string => `binding-rules:${method}`
 
+/** The decision to follow a primary goes by the list of all local tokens, and a list is no condition of a commit. */
+const LOCAL_TOKENS_GUARD = 'local-tokens'
+
 export function aclWrites(plan: Plan): AclWrites {
   /** Two servers cannot give one name to two objects at a time. */
   const putNamed = <T extends { readonly Name: string }>(table: Table<T>, key: string, record: T): boolean => {
@@ -175,7 +180,14 @@ export function aclWrites(plan: Plan): AclWrites {
     return plan.put(table, key, record)
   }
   return {
-    putAclToken: (token) => plan.put(plan.tables().aclTokens, tokenKey(token.AccessorID), token),
+    putAclToken(token) {
+      const { aclTokens, followedPrimary } = plan.tables()
+      const changed = plan.put(aclTokens, tokenKey(token.AccessorID), token)
+      const isOffered = Boolean(followedPrimary.get(followedPrimaryKey)?.value.Offered)
+      if (changed && token.Local && isOffered) plan.touchGuard(LOCAL_TOKENS_GUARD)
+      return changed
+    },
+    relyOnLocalTokens: () => plan.relyOnGuard(LOCAL_TOKENS_GUARD),
     claimAclSecret(secret) {
       const { aclTokens } = plan.tables()
       if (!aclTokens.bucket('secret', secret)?.size) plan.takeGuard(`${aclTokens.name}:${secret}`)

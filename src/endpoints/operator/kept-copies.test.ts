@@ -3,7 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ACLPolicy, ACLToken, KeptCopies } from '#codec'
+import { Metrics, silentLogger, systemClock } from '#base'
+import { ACLPolicy, ACLToken, FollowedPrimary, KeptCopies } from '#codec'
+import { State } from '#state'
+import { openMemory } from '#store'
 import { federation } from '../datacenters-fixture.ts'
 import { linkToCopies } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
@@ -47,5 +50,35 @@ test('tokens are linked to more policies than a transaction can look at', async 
     )
   } finally {
     await one.close()
+  }
+})
+
+test('a token that another server commits just before the decision is linked, too', async () => {
+  const engine = await openMemory()
+  const dependencies = { engine, clock: systemClock, log: silentLogger, metrics: new Metrics() }
+  const open = () => State.open({ ...dependencies, datacenter: 'dc2', indexFloor: 0 })
+  const [state, other] = [await open(), await open()]
+  try {
+    await state.write((tx) => tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc1', Offered: id(9) })))
+    await other.consistent()
+    const Policies = [{ ID: id(1), Name: '' }]
+    const made = other.write((tx) =>
+      tx.putAclToken(ACLToken.of({ AccessorID: id(3), SecretID: id(3), Local: true, Policies })),
+    )
+    await linkToCopies(state, {
+      copies: KeptCopies.of({ Policies: { [id(1)]: id(2) } }),
+      losesDenial: () => false,
+      check: () => {},
+      decide(tx) {
+        tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc1', ClusterID: id(9) }))
+        return {}
+      },
+    })
+    await made
+    await state.consistent()
+    assert.equal(state.read((tx) => tx.aclTokens.get(id(3))?.Policies?.[0]?.ID).value, id(2))
+  } finally {
+    await Promise.all([state.close(), other.close()])
+    await engine.close()
   }
 })

@@ -159,6 +159,7 @@ export async function linkToCopies<T extends object>(
     // Has the answers ready for all tokens as they are by now: a write that looked at all their policies would be too large.
     state.read(old)
     const { value } = await state.write((tx) => {
+      tx.relyOnLocalTokens()
       const last = old(tx)
       if (last.length > TOKENS_PER_COMMIT) return undefined
       link(tx, last)
