@@ -49,7 +49,9 @@ export const FollowedPrimary = struct('FollowedPrimary', {
   OfferedDataOrigin: wireOnly(wireOmitEmpty(string)),
   /** Whether the writer empties this record once the datacenter is the primary; earlier releases left it. Hanse's own. */
   EndIsNoted: wireOnly(wireOmitEmpty(bool)),
-  /** What the offered primary has got from here; null where that is not known. Hanse's own. */
+  /**
+   * What the offered primary has got from here, or the followed one while none is offered; null where that is not known. Hanse's own.
+   */
   Copies: wireOnly(pointer(KeptCopies)),
   ...raftIndex,
 })
