@@ -2,12 +2,14 @@
  * `npm run test:bench`: the short benchmarks, whose ratios to yardsticks of the same run are compared with those that were kept, and with
  * their goals. One that has fallen behind both by half, three times in a row, fails.
  */
+import { askRelease } from './release.ts'
 import { asText, keptResults } from './report.ts'
 import type { BenchResult } from './result.ts'
 
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonly BenchResult[]> }>>> = {
   http: () => import('./http.ts'),
   dns: () => import('./dns.ts'),
+  writes: () => import('./writes.ts'),
 }
 const TRIES = 3
 const BEHIND = 2
@@ -23,6 +25,7 @@ function timesWorse({ question, ratio, goal }: BenchResult, kept: readonly Bench
   return 'ratioAtLeast' in goal ? Math.min(before, goal.ratioAtLeast) / ratio : undefined
 }
 
+await askRelease()
 const all = keptResults()
 let [passed, failed] = [0, 0]
 for (const [name, load] of Object.entries(BENCHMARKS)) {

@@ -6,6 +6,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os'
+import { askRelease } from './release.ts'
 import { asMarkdown, asText, FOLDER, keptResults, type Results } from './report.ts'
 import type { BenchResult } from './result.ts'
 
@@ -33,10 +34,6 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
 }
 /** These need clusters, which `npm run bench:kube` makes. */
 const IN_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh']
-/** What the script exports; scripts are plain JavaScript without types. */
-const { buildRelease }: { buildRelease(): Promise<string> } = await import(
-  new URL('../scripts/build.mjs', import.meta.url).href
-)
 
 /** What measures, and its load average just before. */
 function machine(): string {
@@ -52,8 +49,7 @@ async function main(names: readonly string[]): Promise<number> {
     process.stderr.write(`no benchmark "${unknown.join('", "')}": there are ${Object.keys(BENCHMARKS).join(', ')}\n`)
     return 2
   }
-  // What users run is asked, not the source. Read by what starts programs, which is loaded with the benchmarks.
-  process.env.HANSE_PROGRAM ??= await buildRelease()
+  await askRelease()
   const fresh: Record<string, Results[string]> = {}
   let failures = 0
   for (const [name, load] of Object.entries(BENCHMARKS)) {
