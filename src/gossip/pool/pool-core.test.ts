@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ipToBytes, seededRandom } from '#base'
 import { decode } from '#codec'
+import { MAX_LEAVING_MS } from '../serf/member-table.ts'
 import {
   encodeSerf,
   encodeTags,
@@ -271,6 +272,24 @@ test('who claims our name again and again with another node ID is reported; our 
 })
 
 const serf = (message: Buffer) => Buffer.concat([Buffer.from([MESSAGE.user]), message])
+
+test('a member that answers probes for longer than a leave takes is alive again, though no intent says so', () => {
+  const core = agent()
+  receive(core, aliveMessage('a', '10.0.1.1'), 0)
+  receive(core, serf(encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 5, Node: 'a', Prune: false })), 0)
+  const answerUntil = (untilMs: number) => {
+    while (core.nextDueMs() < untilMs) {
+      const now = core.nextDueMs()
+      for (const { body } of ofType(core.step({ kind: 'tick' }, now), MESSAGE.ping)) {
+        receive(core, encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: decode(Ping, body).SeqNo, Payload: null }), now)
+      }
+    }
+  }
+  answerUntil(MAX_LEAVING_MS)
+  assert.equal(status(core, 'a'), 'leaving')
+  answerUntil(MAX_LEAVING_MS + 2 * timing.probeIntervalMs)
+  assert.equal(status(core, 'a'), 'alive')
+})
 
 test('a leave intent that arrives before its node is remembered: the node is leaving from the start', () => {
   const core = agent()

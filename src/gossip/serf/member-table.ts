@@ -23,6 +23,8 @@ interface SerfMember {
   statusLTime: number
   /** Monotonic, when it left or failed. */
   goneMs: number
+  /** Monotonic, since when it is leaving. */
+  leavingMs: number
 }
 
 interface BufferedIntent {
@@ -33,6 +35,8 @@ interface BufferedIntent {
 
 /** Most intents about nodes we do not know yet. */
 export const MAX_BUFFERED_INTENTS = 4096
+/** More than twice as long as a leave takes. */
+export const MAX_LEAVING_MS = 30_000
 /** A tag with a Go duration: how long this member may be gone before it is reaped. */
 const RECONNECT_TIMEOUT_TAG = 'rc_tm'
 
@@ -86,6 +90,7 @@ export class MemberTable {
 
   #setStatus(member: SerfMember, status: MemberStatus): void {
     member.status = status
+    if (status === 'leaving') member.leavingMs = this.#context.runtime.nowMs
     if (status === 'left' || status === 'failed') this.#gone.add(member)
     else this.#gone.delete(member)
   }
@@ -125,7 +130,7 @@ export class MemberTable {
 
   #newMember(node: NodeRecord): SerfMember {
     const { name, address, port, versions } = node
-    return { name, address, port, versions, tags: {}, status: 'none', statusLTime: 0, goneMs: 0 }
+    return { name, address, port, versions, tags: {}, status: 'none', statusLTime: 0, goneMs: 0, leavingMs: 0 }
   }
 
   #applyBuffered(member: SerfMember): void {
@@ -160,6 +165,17 @@ export class MemberTable {
     this.#context.runtime.count(onPurpose ? 'consul.serf.member.left' : 'consul.serf.member.failed')
     this.#context.runtime.log('info', onPurpose ? 'EventMemberLeave' : 'EventMemberFailed', { member: node.name })
     this.#announce(onPurpose ? 'member-leave' : 'member-failed', member)
+  }
+
+  /**
+   * A member has answered a probe. If it is leaving for longer than that takes, the intent was of an earlier life: one that came
+   * late, with a time that its return did not exceed. No message would ever take that back.
+   */
+  nodeAnswered(node: NodeRecord): void {
+    const member = this.#members.get(node.name)
+    if (member?.status !== 'leaving' || this.#context.runtime.nowMs - member.leavingMs < MAX_LEAVING_MS) return
+    this.#setStatus(member, 'alive')
+    this.#changed.add(member.name)
   }
 
   nodeUpdated(node: NodeRecord): void {

@@ -288,6 +288,7 @@ export class Serf implements SwimDelegate {
   }
 
   pingDone(node: NodeRecord, rttMs: number, payload: Buffer): void {
+    this.members.nodeAnswered(node)
     const coordinate = decodeAckPayload(payload)
     if (!coordinate || !isValidCoordinate(coordinate)) return
     if (!this.coordinates.update(node.name, coordinate, rttMs / 1000)) return
