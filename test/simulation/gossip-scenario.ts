@@ -15,6 +15,8 @@ const JOIN_RETRY_MS = 1_000
 /** Time that a pool has to agree once nothing hinders it any more. */
 const SETTLED_MS = 90_000
 const CALM_MS = 10_000
+/** Suspicions and goodbyes from before the peace go round for a while, and may still strike a member that all have seen alive. */
+const OLD_NEWS_MS = 30_000
 /** Members that pass on copies of each answer, as operators ask for where datagrams are lost. */
 const RELAY_FACTOR = 5
 /** Several times a minute what else happens every minute or two, so that a seed takes moments. */
@@ -25,6 +27,8 @@ export class GossipScenario {
   readonly #random
   readonly #log: (text: string) => void
   readonly #keyring: boolean
+  /** The processes that have joined. Two that have just started, and join only each other, would be a pool of their own. */
+  readonly #inPool = new WeakSet<SimNode['core']>()
 
   /** @param log - is told all that is done to the pool */
   constructor(seed: number, log: (text: string) => void) {
@@ -45,7 +49,7 @@ export class GossipScenario {
     for (let index = 1; index <= size; index++) {
       const node = network.add(`n${index}`)
       node.clockRate = 0.95 + this.#random.float() * 0.1
-      if (index > 1) this.#join(node)
+      this.#join(node)
       network.run(this.#random.int(200))
     }
     this.#log(`${size} members have started`)
@@ -55,22 +59,24 @@ export class GossipScenario {
       network.run(this.#random.int(MAX_FAULT_MS))
     }
     this.#heal()
+    network.run(OLD_NEWS_MS)
     this.#settle('after the faults')
     this.#calm()
     this.#tellAll()
     if (this.#keyring) this.#rotate()
   }
 
-  /** Tries until somebody has answered, as agents do. */
+  /** Tries until a member of the pool has answered, as agents do; where none is left, it begins the pool. */
   #join(node: SimNode): void {
-    const others = this.#network.living().filter((other) => other !== node)
-    const target = others[this.#random.int(others.length)]
-    if (!node.alive || !target) return
+    const others = this.#network.living().filter((other) => this.#inPool.has(other.core))
+    const target = others[this.#random.int(Math.max(1, others.length))]
     const { core } = node
+    if (!node.alive) return
+    if (!target) return void this.#inPool.add(core)
     const to = [{ name: '', address: target.address, port: 8301 }]
     this.#network.act(node.name, (asker) =>
       asker.join(to, true, ({ joined }) => {
-        if (joined > 0) return
+        if (joined > 0) return void this.#inPool.add(core)
         this.#network.clock.after(JOIN_RETRY_MS, () => {
           if (node.core === core) this.#join(node)
         })

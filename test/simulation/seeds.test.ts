@@ -1,5 +1,5 @@
 /**
- * A few seeds of the scenarios that `npm run simulate` runs by the thousand, and those that once found a fault.
+ * A few seeds of the scenarios that `npm run simulate` runs by the thousand.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
