@@ -11,6 +11,9 @@ export function missing(before: ReadonlyMap<string, unknown>, now: ReadonlyMap<s
   return [...before].flatMap(([question, answer]) => differences(question, answer, now.get(question)))
 }
 
+/** The first probe of a check comes at a moment of chance, maybe only after the upgrade. */
+const isUnprobed = (field: string, value: unknown): boolean => field === 'Output' && value === ''
+
 function differences(place: string, before: unknown, now: unknown): string[] {
   if (typeof before !== 'object' || before === null) {
     return before === now ? [] : [`${place}: ${JSON.stringify(before)} → ${JSON.stringify(now)}`]
@@ -19,6 +22,8 @@ function differences(place: string, before: unknown, now: unknown): string[] {
     return [`${place}: ${JSON.stringify(before)} → ${JSON.stringify(now)}`]
   }
   return Object.entries(before).flatMap(([field, value]) =>
-    OF_THE_STORE.has(field) ? [] : differences(`${place} ${field}`, value, Reflect.get(now, field)),
+    OF_THE_STORE.has(field) || isUnprobed(field, value)
+      ? []
+      : differences(`${place} ${field}`, value, Reflect.get(now, field)),
   )
 }
