@@ -27,7 +27,7 @@ export class GossipScenario {
   readonly #random
   readonly #log: (text: string) => void
   readonly #keyring: boolean
-  /** The processes that have joined. Two that have just started, and join only each other, would be a pool of their own. */
+  /** The processes that have joined and do not leave. Two that have just started, and join only each other, would be a pool of their own. */
   readonly #inPool = new WeakSet<SimNode['core']>()
 
   /** @param log - is told all that is done to the pool */
@@ -100,6 +100,7 @@ export class GossipScenario {
     } else if (chance < 0.5) {
       this.#log(`${node.name} leaves`)
       const { core } = node
+      this.#inPool.delete(core)
       network.act(node.name, (leaving) =>
         leaving.leave(() => {
           if (node.core === core) node.alive = false
@@ -134,6 +135,7 @@ export class GossipScenario {
       node.slowMs = 0
       if (!node.alive && this.#random.float() < 0.7) this.#restart(node)
     }
+    if (!network.living().some(({ core }) => this.#inPool.has(core))) this.#restart(network.get('n1'))
   }
 
   /** Names of living members that a living one misses, as "who: whom". */
