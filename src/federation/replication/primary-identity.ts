@@ -8,6 +8,9 @@
  *
  * The same holds for the first primary of a datacenter that has data of its own: copying would delete that data, and allow what
  * its intentions denied.
+ *
+ * A datacenter that has its policies and roles beside their copies in one primary, and meets another, counts as having copied none.
+ * Its tokens link to either, and only a decision sees to it that they keep their denials.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { DCSpecificRequest, FollowedPrimary, KeptCopies, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
@@ -35,6 +38,20 @@ const NOT_OFFERED = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
 
 function isSame(one: Data, other: Data): boolean {
   return one.ClusterID === other.ClusterID && one.DataSet === other.DataSet && one.DataOrigin === other.DataOrigin
+}
+
+/** Whether a primary is the noted one, as far as both say where their data began. */
+function mayBe(found: Data, clusterId: string, origin: string): boolean {
+  const isUntold = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
+  return found.ClusterID === clusterId && (isUntold || found.DataOrigin === origin)
+}
+
+/** Whether a policy or role is here beside its copy, as it is from `follow-primary -keep` until the first copying. */
+function isBesideCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
+  return (
+    Object.entries(Copies?.Policies ?? {}).some((ids) => ids.every((id) => tx.aclPolicies.get(id))) ||
+    Object.entries(Copies?.Roles ?? {}).some((ids) => ids.every((id) => tx.aclRoles.get(id)))
+  )
 }
 
 /** Remembers which primary is copied, and refuses another one. */
@@ -68,7 +85,18 @@ export class PrimaryIdentity {
       // Another server may have met another cluster, or somebody have decided, at the same time.
       return (await this.#meet(found, known)) ? undefined : this.check(roots)
     }
-    if (!state.read((tx) => isCopiedPrimary(tx, known, roots)).value) {
+    const isCopied = state.read((tx) => isCopiedPrimary(tx, known, roots)).value
+    // The noted copies are those in the offered primary, or in the followed one while none is offered.
+    const hasGotCopies =
+      known.Offered === ''
+        ? isCopied && mayBe(found, known.ClusterID, known.DataOrigin)
+        : !isCopied && mayBe(found, known.Offered, known.OfferedDataOrigin)
+    // Nobody can decide for a primary without a cluster ID.
+    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => isBesideCopies(tx, known)).value) {
+      await this.#write({ ClusterID: '', DataSet: '', DataOrigin: '', ...this.#offerOf(found) }, known)
+      return this.check(roots)
+    }
+    if (!isCopied) {
       await this.#offer(found, known)
       const others = found.ClusterID === known.ClusterID ? '' : known.ClusterID
       throw federationError('PRIMARY_REPLACED', { datacenter: this.#datacenter, known: others, found: found.ClusterID })
@@ -82,13 +110,15 @@ export class PrimaryIdentity {
   }
 
   /** Notes which other primary there is, for somebody to decide. */
-  async #offer({ ClusterID: found, DataOrigin: origin }: Data, known: FollowedPrimary | undefined): Promise<void> {
+  async #offer(found: Data, known: FollowedPrimary | undefined): Promise<void> {
     const { ClusterID, DataSet, DataOrigin, Offered, OfferedDataOrigin } = known ?? FollowedPrimary.of()
-    const isNoted = found === Offered && (origin === '' || OfferedDataOrigin === '' || origin === OfferedDataOrigin)
-    if (found === '' || isNoted) return
+    if (found.ClusterID === '' || mayBe(found, Offered, OfferedDataOrigin)) return
+    await this.#write({ ClusterID, DataSet, DataOrigin, ...this.#offerOf(found) }, known)
+  }
+
+  #offerOf({ ClusterID, DataOrigin }: Data): Omit<Change, keyof Data> {
     const OfferedAt = new Date(this.#dependencies.clock.wallMs()).toISOString()
-    const offer = { Offered: found, OfferedDataOrigin: origin, OfferedAt }
-    await this.#write({ ClusterID, DataSet, DataOrigin, ...offer }, known)
+    return { Offered: ClusterID, OfferedDataOrigin: DataOrigin, OfferedAt }
   }
 
   /**

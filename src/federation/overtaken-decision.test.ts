@@ -1,0 +1,176 @@
+/**
+ * The primary changes while a datacenter has its policies beside their copies: between `follow-primary -keep` and the first copying.
+ * No token of that datacenter loses a denial by it.
+ */
+import assert from 'node:assert/strict'
+import { afterEach, beforeEach, test } from 'node:test'
+import { policyHash, roleHash } from '#acl'
+import { ACLPolicy, ACLRole, ACLToken, ACLTokenSetRequest, DataSet, FollowPrimaryRequest } from '#codec'
+import { acl, followPrimary, seedAcls } from '#endpoints'
+import { StoredRoots } from '#state'
+import type { Content } from '#store'
+import { eventually } from '../../test/support/eventually.ts'
+import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+
+const Token = '00000000-0000-0000-0000-00000000bbbb'
+const READ_ONLY = '00000000-0000-0000-0000-000000000002'
+const id = (n: number) => `${n}`.repeat(8).concat('-1111-4111-8111-111111111111')
+const [CLUSTER, OTHER, DENYING, ROLE] = [id(1), id(2), id(3), id(4)]
+const link = (ID: string) => ({ ID, Name: '' })
+
+let pair: CopyingPair
+let secrets: string[]
+
+/** The primary has lost its policies and roles, and begins in another data set. */
+const begin = (ClusterID: string, ID: string) =>
+  pair.dc1.state.write((tx) => {
+    for (const policy of tx.aclPolicies.all()) if (policy.Name.startsWith('no-')) tx.deleteAclPolicy(policy.ID)
+    for (const role of tx.aclRoles.all()) tx.deleteAclRole(role.ID)
+    tx.putDataSet(DataSet.of({ ID }))
+    tx.putCaRoots(StoredRoots.of({ ClusterID }))
+  })
+const putDenial = ({ state }: CopyingPair['dc1']) =>
+  state.write((tx) => {
+    const policy = ACLPolicy.of({ ID: DENYING, Name: 'no-secrets', Rules: 'key_prefix "secret/" { policy = "deny" }' })
+    const role = ACLRole.of({ ID: ROLE, Name: 'careful', Policies: [link(DENYING)] })
+    tx.putAclPolicy({ ...policy, Hash: policyHash(policy) })
+    tx.putAclRole({ ...role, Hash: roleHash(role) })
+  })
+/** Saves the primary. @returns restores it */
+async function save(): Promise<() => Promise<unknown>> {
+  const records: Content[] = []
+  const { index } = await pair.dc1.state.dump((some) => void records.push(...some))
+  async function* saved() {
+    yield records
+  }
+  return () => pair.dc1.state.restore(saved(), index)
+}
+/** The secondary asks who the primary is. @returns whether it would copy that one */
+const look = () =>
+  pair.identity.confirm(pair.dc2.endpoints, new AbortController().signal).then(
+    () => true,
+    (error: { code: string }) => {
+      assert.match(error.code, /^(OWN_DATA|PRIMARY_REPLACED)$/)
+      return false
+    },
+  )
+const keep = (ClusterID: string) =>
+  pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID, Keep: true, Token }))
+
+/** Makes local tokens that may read all but secrets, in each way of naming the denial. */
+async function makeTokens(): Promise<void> {
+  const all = link(READ_ONLY)
+  for (const links of [
+    { Policies: [all, link(DENYING)] },
+    { Policies: [all, { ID: '', Name: 'no-secrets' }] },
+    { Policies: [all], Roles: [link(ROLE)] },
+    { Policies: [all], Roles: [{ ID: '', Name: 'careful' }] },
+  ]) {
+    const args = ACLTokenSetRequest.of({ ACLToken: ACLToken.of({ Local: true, ...links }), Token })
+    secrets.push((await pair.dc2.endpoints.call(acl.tokenSet, args)).SecretID)
+  }
+}
+
+/** Lets the secondary copy, after a decision if it asks for one, and sees that all tokens may do what they did. */
+async function copyAndCompare(ClusterID: string): Promise<void> {
+  const { dc1, dc2, copies } = pair
+  if (!(await look())) await keep(ClusterID)
+  copies.start(dc2.endpoints)
+  const ids = ({ state }: typeof dc1) =>
+    state.read((tx) => [...tx.aclPolicies.all(), ...tx.aclRoles.all()].map(({ ID }) => ID)).value
+  await eventually('the primary is copied', () => assert.deepEqual(ids(dc2), ids(dc1)))
+  const may = await Promise.all(
+    secrets.map(async (secret) => {
+      const { allows } = await dc2.endpoints.rightsOf(secret)
+      return ['a', 'secret/x'].filter((key) => allows.keyRead(key)).join()
+    }),
+  )
+  assert.deepEqual(may, Array(secrets.length).fill('a'))
+}
+
+beforeEach(async () => {
+  pair = await copyingPair({ acl: copyingTokens(Token) })
+  secrets = []
+  for (const { state } of [pair.dc1, pair.dc2]) {
+    await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
+  }
+  await begin(CLUSTER, 'first')
+  await pair.dc2.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: id(9) })))
+  await putDenial(pair.dc2)
+  await makeTokens()
+  await look()
+})
+afterEach(() => pair.close())
+
+test('tokens keep their denials when yet another primary is followed', async () => {
+  await keep(CLUSTER)
+  await makeTokens()
+  await begin(OTHER, 'second')
+  assert.equal(await look(), false)
+  await makeTokens()
+  await copyAndCompare(OTHER)
+})
+
+for (const [which, cluster] of [
+  ['another', OTHER],
+  ['the same', CLUSTER],
+] as const) {
+  test(`tokens keep their denials when the primary is restored on an empty server with ${which} cluster ID`, async () => {
+    await keep(CLUSTER)
+    const restore = await save()
+    await begin(cluster, 'second')
+    assert.equal(await look(), false)
+    await makeTokens()
+    await restore()
+    await look()
+    await makeTokens()
+    await copyAndCompare(CLUSTER)
+  })
+}
+
+test('a primary that was copied since the decision is copied again without one once it is restored', async () => {
+  await keep(CLUSTER)
+  await copyAndCompare(CLUSTER)
+  pair.copies.stop()
+  const restore = await save()
+  await begin(OTHER, 'second')
+  assert.equal(await look(), false)
+  await restore()
+  assert.equal(await look(), true)
+})
+
+/** The secondary copies a primary that has the denial, and that one loses its data. @returns restores them */
+async function loseCopiedPrimary(next: string): Promise<() => Promise<unknown>> {
+  await putDenial(pair.dc1)
+  await copyAndCompare(CLUSTER)
+  pair.copies.stop()
+  const restore = await save()
+  await begin(next, 'second')
+  assert.equal(await look(), false)
+  return restore
+}
+
+test('tokens keep their denials when the new primary gets a snapshot of the one before', async () => {
+  const restore = await loseCopiedPrimary(CLUSTER)
+  await keep(CLUSTER)
+  await makeTokens()
+  await restore()
+  assert.equal(await look(), false)
+  // The role here is linked to the copy of its policy by now, and the one in the snapshot is not.
+  await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_HAS_OTHERS', message: /: role "careful"$/ })
+  await pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
+  await copyAndCompare(CLUSTER)
+})
+
+test('tokens keep their denials when the primary is back after a decision for another one has failed midway', async () => {
+  const restore = await loseCopiedPrimary(OTHER)
+  const { state } = pair.dc2
+  const write = state.write.bind(state)
+  const hasCopies = () => state.read((tx) => tx.aclRoles.all().length > 1).value
+  state.write = (...args) => (hasCopies() ? Promise.reject(new Error('the store is away')) : write(...args))
+  await assert.rejects(keep(OTHER), /the store is away/)
+  state.write = write
+  await makeTokens()
+  await restore()
+  await copyAndCompare(CLUSTER)
+})
