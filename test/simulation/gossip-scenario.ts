@@ -22,6 +22,9 @@ const RELAY_FACTOR = 5
 /** Several times a minute what else happens every minute or two, so that a seed takes moments. */
 const TIMING = { pushPullIntervalMs: 10_000, reconnectIntervalMs: 3_000 }
 
+const isAlone = ({ name, core }: SimNode): boolean =>
+  core.members().every((member) => member.name === name || member.status !== 'alive')
+
 export class GossipScenario {
   readonly #network: GossipNetwork
   readonly #random
@@ -60,6 +63,7 @@ export class GossipScenario {
     }
     this.#heal()
     network.run(OLD_NEWS_MS)
+    for (const node of network.living()) if (isAlone(node)) this.#joinAgain(node)
     this.#settle('after the faults')
     this.#calm()
     this.#tellAll()
@@ -82,6 +86,13 @@ export class GossipScenario {
         })
       }),
     )
+  }
+
+  /** As a server with `retry_join` does. */
+  #joinAgain(node: SimNode): void {
+    this.#log(`${node.name} is alone, and joins again`)
+    this.#inPool.delete(node.core)
+    this.#join(node)
   }
 
   #hurt(): void {

@@ -7,13 +7,20 @@ import type { Member } from '#gossip'
 import { joinLan } from './lan-join.ts'
 
 type Settings = Partial<Parameters<typeof joinLan>[1]>
+type Seconds = Readonly<Record<string, number>>
 
 const NAMES = ['s1', 's2', 's3']
 /** No pause is shortened by chance. */
 const random = { float: () => 0, int: () => 0, bytes: (length: number) => Buffer.alloc(length) }
 
-/** Runs s1 for some minutes. @param since - from which second on a name is known @returns seconds of its tries, and its log */
-async function tries(since: Readonly<Record<string, number>>, settings: Settings = {}) {
+/**
+ * Runs s1 for some minutes.
+ *
+ * @param since - from which second on a name is known
+ * @param until - at which second a member leaves
+ * @returns seconds of its tries, and its log
+ */
+async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {}) {
   const clock = new ManualClock()
   const members = new Set(['s1'])
   const tried: number[] = []
@@ -23,7 +30,8 @@ async function tries(since: Readonly<Record<string, number>>, settings: Settings
     members: () => [...members].map((name) => ({ name, status: 'alive' }) as Member),
     join: async (addresses: readonly string[]) => {
       tried.push(clock.nowMs() / 1_000)
-      const known = addresses.filter((name) => clock.nowMs() / 1_000 >= (since[name] ?? 0))
+      const second = clock.nowMs() / 1_000
+      const known = addresses.filter((name) => second >= (since[name] ?? 0) && second < (until[name] ?? Infinity))
       for (const name of known) members.add(name)
       return { joined: known.length, errors: addresses.filter((name) => !known.includes(name)) }
     },
@@ -33,6 +41,7 @@ async function tries(since: Readonly<Record<string, number>>, settings: Settings
   const config = { startJoin: [], retryJoin: NAMES, retryJoinIntervalMs: 30_000, retryJoinMaxAttempts: 0, ...settings }
   const joining = joinLan(lan, config, { clock, random, log })
   for (let second = 0; second < 300; second += 0.5) {
+    for (const name of members) if (until[name] === second) members.delete(name)
     await turn()
     clock.advance(500)
   }
@@ -59,4 +68,11 @@ test('joinLan() gives up when as many whole intervals have passed as retry_max s
   assert.equal((await tries(never, { retryJoinMaxAttempts: 3 })).tried.at(-1), 61.5)
   assert.deepEqual((await tries(never, { retryJoinMaxAttempts: 1 })).tried, [0])
   assert.deepEqual((await tries(never, { startJoin: ['s2'], retryJoin: [] })).tried, [0])
+})
+
+test('joinLan() asks again once the only member that it knew has left, unless retry_max sets an end', async () => {
+  const { tried, said } = await tries({ s3: 100 }, {}, { s2: 10 })
+  assert.deepEqual(tried, [0, 30, 60, 90, 120])
+  assert.deepEqual(said, ['INFO'])
+  assert.deepEqual((await tries({ s3: 100 }, { retryJoinMaxAttempts: 3 }, { s2: 10 })).tried, [0])
 })

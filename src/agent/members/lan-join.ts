@@ -1,5 +1,5 @@
 /** How a server finds the others of its datacenter: by the addresses of its configuration. */
-import { Backoff, type Clock, type Logger, messageOf, type Random } from '#base'
+import { Backoff, type Clock, type Logger, messageOf, type Random, sleep } from '#base'
 import type { GossipPool } from '#gossip'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
@@ -27,7 +27,8 @@ type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 
 /**
  * Joins the LAN members of `start_join` and `retry_join`, the latter until there is one: after pauses that grow up to
- * `retry_interval`, and for as long as `retry_max` tries with that pause between them would take.
+ * `retry_interval`, and for as long as `retry_max` tries with that pause between them would take. Where that has no
+ * end, a server that has lost all others asks at those addresses again.
  */
 export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
   const stop = new AbortController()
@@ -48,9 +49,24 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
       await pauses.pause(stop.signal)
     }
   }
+  /** Gossip looks only for members that have failed: it does not help a server whose one acquaintance has left. */
+  const joinWhenAlone = async (addresses: readonly string[]) => {
+    for (let hadOthers = false; ; ) {
+      if (!isAlone()) hadOthers = true
+      else if (hadOthers) {
+        // To be alone may be right, so that nobody answers is no warning.
+        const { errors } = await lan.join(addresses, { ignoreOld: true })
+        if (!isAlone()) log.info('joined the LAN again, after being alone in it')
+        else log.debug('still alone in the LAN', { addresses: addresses.join(','), error: errors.join('; ') })
+      }
+      await sleep(clock, Math.max(intervalMs, FIRST_PAUSE_MS), stop.signal)
+    }
+  }
   const run = (addresses: readonly string[], maxAttempts: number) =>
     new Promise<void>((resolve) => {
+      const isForGood = addresses.length > 0 && maxAttempts === Number.POSITIVE_INFINITY
       join(addresses, maxAttempts, resolve)
+        .then(() => (isForGood ? joinWhenAlone(addresses) : undefined))
         .catch((error: unknown) => {
           if (!stop.signal.aborted) log.warn('joining the LAN failed', { error: messageOf(error) })
         })
