@@ -19,15 +19,33 @@ const NAMES = process.env.HANSE_LONG === '1' ? ['dc1', 'dc2', 'dc3'] : ['dc1', '
 /** Tests that need the harness: they cut clusters off, make further ones, or follow a page that is beside it. */
 const OF_THE_HARNESS = ['test/kube/changes.test.ts', 'test/kube/guide.test.ts', 'test/kube/login.test.ts']
 
+/** Tests that leave the other clusters to others of their kind. The longest come first, so that none is left to run alone. */
+export const OF_ONE_CLUSTER = [
+  'growth',
+  'values',
+  'gateway-api',
+  'security',
+  'neighbours',
+  'strict-namespace',
+  'login',
+].map((name) => `test/kube/${name}.test.ts`)
+
 export function harnessFolder() {
   return resolve(root, process.env[HARNESS_VARIABLE] || HARNESS_FOLDER)
+}
+
+/** Makes what `prepareClusters()` would have to make the first time. @returns {Promise<number>} an exit code */
+export async function installHarness() {
+  const harness = harnessFolder()
+  const image = join(harness, 'image')
+  return (await run(join(harness, 'install'), [])) || run('flock', [image, image, 'base'])
 }
 
 /**
  * Installs the harness, starts clusters, and tells the tests in the environment: KUBECONFIG, PATH and
  * HANSE_KUBE_CONTEXTS, the names of the clusters' contexts.
  *
- * The first time it compiles for a quarter of an hour, and says what; after that it only looks.
+ * The first time it fetches and compiles for minutes, and says what; after that it only looks.
  *
  * @param {string | undefined} contexts - names with commas between them, of clusters that are there already
  * @returns {Promise<{ problem?: string, hint?: string, leftOut?: string[], end: () => Promise<unknown> }>} `end` removes what was made;

@@ -47,20 +47,21 @@ export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
  * Runs test files, some of them in one process, and once more alone those that failed.
  *
  * @param {string[][]} groups - the files of each process
- * @param {{ concurrency: number }} options - how many processes at a time; the output of several is shown as each ends
+ * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string> }} options - how many processes at a time,
+ *   whose output is shown as each ends where they are several; `envOf`: what no two of those that run together may share
  * @returns {Promise<Totals>}
  */
-export async function runTests(groups, { concurrency }) {
+export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
   // Tests with processes start them from the release: that is what users run, and it starts with half of the work.
   if (groups.flat().some((file) => file.startsWith('test/'))) process.env.HANSE_PROGRAM ??= await buildRelease()
   const folder = mkdtempSync(join(tmpdir(), 'hanse-test-'))
   try {
     const results = new Map()
     const waiting = groups.filter((files) => files.length > 0)
-    const work = async () => {
+    const work = async (_, place) => {
+      const options = { folder, isQuiet: concurrency > 1, env: envOf(place) }
       for (let files = waiting.shift(); files !== undefined; files = waiting.shift()) {
-        for (const [file, counts] of await runProcess(files, { folder, isQuiet: concurrency > 1 }))
-          results.set(file, counts)
+        for (const [file, counts] of await runProcess(files, options)) results.set(file, counts)
       }
     }
     await Promise.all(Array.from({ length: concurrency }, work))
@@ -69,7 +70,7 @@ export async function runTests(groups, { concurrency }) {
     const flaky = []
     for (const file of failed.length > MAX_REPEATED_FILES ? [] : failed) {
       process.stdout.write(`\nonce more, alone: ${file}\n`)
-      const counts = (await runProcess([file], { folder, isQuiet: false })).get(file)
+      const counts = (await runProcess([file], { folder, isQuiet: false, env: envOf(0) })).get(file)
       results.set(file, counts)
       if (counts.failed === 0) flaky.push(file)
     }
@@ -80,10 +81,10 @@ export async function runTests(groups, { concurrency }) {
 }
 
 /** @returns {Promise<Map<string, Counts>>} for each of the files */
-async function runProcess(files, { folder, isQuiet }) {
+async function runProcess(files, { folder, isQuiet, env }) {
   const run = mkdtempSync(join(folder, 'run-'))
   const totals = join(run, 'totals.jsonl')
-  const together = { HANSE_TEST_FILES: JSON.stringify(files) }
+  const together = files.length === 1 ? {} : { HANSE_TEST_FILES: JSON.stringify(files) }
   const args = [
     '--test',
     `--import=${join(root, 'scripts', 'test-process-end.mjs')}`,
@@ -95,7 +96,7 @@ async function runProcess(files, { folder, isQuiet }) {
     ...(files.length === 1 ? files : [join(root, 'scripts', 'test-folder.mjs')]),
   ]
   const outputFile = isQuiet ? join(run, 'output') : undefined
-  const code = await runPinnedNodeInGroup(args, { env: files.length === 1 ? {} : together, outputFile })
+  const code = await runPinnedNodeInGroup(args, { env: { ...env, ...together }, outputFile })
   if (outputFile !== undefined) process.stdout.write(readText(outputFile))
   return countsOf(readText(totals), files, code)
 }
@@ -137,6 +138,17 @@ function totalsOf(results, flaky) {
     flaky,
     broken: all.filter(([, counts]) => counts.failed > 0).map(([file]) => file),
     times: all.map(([file, { ms }]) => [file, ms]),
+  }
+}
+
+/** The totals of two runs. @returns {Totals} */
+export function added(one, other) {
+  return {
+    passed: one.passed + other.passed,
+    failed: one.failed + other.failed,
+    flaky: [...one.flaky, ...other.flaky],
+    broken: [...one.broken, ...other.broken],
+    times: [...one.times, ...other.times],
   }
 }
 

@@ -79,7 +79,9 @@ test('without access control, encrypted gossip and global.name, gateways and ser
 test('hanse k8s federate takes a release and objects of another name', () => {
   clusters.clean(['dc1', 'dc2'])
   const names = '-namespace mesh -release edge -set global.name=shore'
-  const federate = `hanse k8s federate -primary-context dc1 -secondary-context dc2 ${names}`
+  // The three servers of the primary show that they find each other by such names.
+  clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
+  const federate = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-values small.json ${names}`
   assert.match(clusters.sh(federate), /^Federated: dc1 and dc2$/m)
 })
 
