@@ -165,25 +165,36 @@ test('the lock file pins one Node version for all platforms, and says nothing ab
   assert.ok(!JSON.stringify(locked).includes('"resolved"'))
 })
 
-test('.ci/run gives every suite a budget, and what is left of less than 75 minutes where that is less', () => {
+/** Runs `.ci/run` with an npm that does nothing but tell of two tests, of which one fails in the suite that is named. */
+function runCi(t: TestContext, failing = 'none') {
+  const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  const npm = `echo "$*" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
+  for (const [name, program] of Object.entries({ npm, node: 'echo 24' })) {
+    writeFileSync(join(folder, name), `#!/bin/sh\n${program}\n`, { mode: 0o700 })
+  }
+  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}` }
+  const { status, stdout } = spawnSync(join(root, '.ci/run'), { encoding: 'utf8', env })
+  const calls = readFileSync(join(folder, 'npm.calls'), 'utf8').trim().split('\n')
+  return { status, calls, last: stdout.trim().split('\n').at(-1) }
+}
+
+test('.ci/run runs npm test and then every other suite, and counts also those that run beside another', (t) => {
+  const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const suites = Object.keys(scripts).filter((name) => name.startsWith('test:'))
+  const others = [...suites, 'build', 'check'].map((name) => `run ${name}`).concat('start -- --check')
+  const { status, calls, last } = runCi(t)
+  assert.deepEqual([calls[0], calls.slice(1).sort()], ['test', others.sort()])
+  const all = 2 * (suites.length + 2) + 2
+  assert.deepEqual([status, last], [0, `${all} passed, 0 failed`])
+  for (const failing of ['test:etcd', 'test:browser', 'test:kube']) {
+    const run = runCi(t, failing)
+    assert.deepEqual([run.status, run.last], [1, `${all - 1} passed, 1 failed`], failing)
+  }
+})
+
+test('.ci/run gives a suite its budget, and what is left of less than 75 minutes where that is less', () => {
   const text = readFileSync(join(root, '.ci/run'), 'utf8')
-  const steps = [...text.matchAll(/^(?:suite|command_ok) '([^']+)' \d+ (.+)$/gm)]
-  assert.deepEqual(
-    steps.map(([, , command]) => command),
-    [
-      'npm test',
-      'npm run test:compat',
-      'npm run test:etcd',
-      'npm run test:netns',
-      'npm run test:hostile',
-      'npm run test:releases',
-      'npm run test:browser',
-      'npm run check',
-      'npm run test:bench',
-      'npm start -- --check',
-      'npm run test:kube',
-    ],
-  )
   const [total] = /^TOTAL_MINUTES=\d+$/m.exec(text) ?? []
   const [budgetOf] = /^budget_of\(\) \{$[\s\S]*?^\}$/m.exec(text) ?? []
   const budgets = (...afterMinutes: readonly number[]) =>
