@@ -174,3 +174,37 @@ test('tokens keep their denials when the primary is back after a decision for an
   await restore()
   await copyAndCompare(CLUSTER)
 })
+
+/** A decision for OTHER fails when tokens link to the copies already. */
+async function failMidway(): Promise<void> {
+  const { state } = pair.dc2
+  // More than the transaction of the decision links, so that some are linked before it.
+  for (let times = 0; times < 2; times++) await makeTokens()
+  const write = state.write.bind(state)
+  const isKept = ({ ID }: { readonly ID: string }) => [READ_ONLY, DENYING].includes(ID)
+  const isLinked = () =>
+    state.read((tx) => tx.aclTokens.all().some(({ Local, Policies }) => Local && !Policies?.every(isKept))).value
+  state.write = (...args) => (isLinked() ? Promise.reject(new Error('the store is away')) : write(...args))
+  await assert.rejects(keep(OTHER), /the store is away/)
+  state.write = write
+}
+
+test('tokens keep their denials when the primary is back after one attempt has failed midway and the next one at its start', async () => {
+  const restore = await loseCopiedPrimary(OTHER)
+  await failMidway()
+  const mistyped = FollowPrimaryRequest.of({ ClusterID: OTHER, Keep: true, Token, PrimaryToken: id(5) })
+  await assert.rejects(pair.dc2.endpoints.call(followPrimary, mistyped), { code: 'PRIMARY_REFUSES' })
+  await restore()
+  assert.equal(await look(), false)
+  await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_HAS_OTHERS', message: /: role "careful"$/ })
+  await pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
+  await copyAndCompare(CLUSTER)
+})
+
+test('a primary is copied again without a decision where attempts for another one have changed nothing here', async () => {
+  const restore = await loseCopiedPrimary(OTHER)
+  const mistyped = FollowPrimaryRequest.of({ ClusterID: OTHER, Keep: true, Token, PrimaryToken: id(5) })
+  await assert.rejects(pair.dc2.endpoints.call(followPrimary, mistyped), { code: 'PRIMARY_REFUSES' })
+  await restore()
+  assert.equal(await look(), true)
+})

@@ -22,6 +22,14 @@ export function wasCopied({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
   return ClusterID !== '' || DataOrigin !== ''
 }
 
+/** Whether a policy or role is here beside its copy, as it is from `follow-primary -keep` until the first copying. */
+export function isBesideCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
+  return (
+    Object.entries(Copies?.Policies ?? {}).some((ids) => ids.every((id) => tx.aclPolicies.get(id))) ||
+    Object.entries(Copies?.Roles ?? {}).some((ids) => ids.every((id) => tx.aclRoles.get(id)))
+  )
+}
+
 /** Whether the primary that answers is the one that was copied. @param known - the note of that one */
 export function isCopiedPrimary(tx: ReadTx, known: FollowedPrimary, roots: PrimaryRoots): boolean {
   if (known.ClusterID !== '' && known.ClusterID !== clusterIdOf(roots)) return false

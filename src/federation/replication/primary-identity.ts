@@ -21,6 +21,7 @@ import {
   type Endpoints,
   isCopiedPrimary,
   knownPrimary,
+  operator,
   wasCopied,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
@@ -44,14 +45,6 @@ function isSame(one: Data, other: Data): boolean {
 function mayBe(found: Data, clusterId: string, origin: string): boolean {
   const isUntold = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
   return found.ClusterID === clusterId && (isUntold || found.DataOrigin === origin)
-}
-
-/** Whether a policy or role is here beside its copy, as it is from `follow-primary -keep` until the first copying. */
-function isBesideCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
-  return (
-    Object.entries(Copies?.Policies ?? {}).some((ids) => ids.every((id) => tx.aclPolicies.get(id))) ||
-    Object.entries(Copies?.Roles ?? {}).some((ids) => ids.every((id) => tx.aclRoles.get(id)))
-  )
 }
 
 /** Remembers which primary is copied, and refuses another one. */
@@ -92,7 +85,7 @@ export class PrimaryIdentity {
         ? isCopied && mayBe(found, known.ClusterID, known.DataOrigin)
         : !isCopied && mayBe(found, known.Offered, known.OfferedDataOrigin)
     // Nobody can decide for a primary without a cluster ID.
-    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => isBesideCopies(tx, known)).value) {
+    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => operator.isBesideCopies(tx, known)).value) {
       await this.#write({ ClusterID: '', DataSet: '', DataOrigin: '', ...this.#offerOf(found) }, known)
       return this.check(roots)
     }
