@@ -208,3 +208,38 @@ test('a primary is copied again without a decision where attempts for another on
   await restore()
   assert.equal(await look(), true)
 })
+
+test('tokens keep their denials when another primary is noticed while the first copying is about to write', async () => {
+  await keep(CLUSTER)
+  const { state } = pair.dc2
+  const write = state.write.bind(state)
+  const [held, released, ended] = [
+    Promise.withResolvers(),
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<void>(),
+  ]
+  state.write = async (plan, ...rest) => {
+    const unlessDeleting: typeof plan = (tx) => {
+      const value = plan(tx)
+      if (tx.aclPolicies.get(DENYING) === undefined) throw held
+      return value
+    }
+    try {
+      return await write(unlessDeleting, ...rest)
+    } catch (error) {
+      if (error !== held) throw error
+      state.write = write
+      held.resolve(undefined)
+      await released.promise
+      return write(plan, ...rest).finally(ended.resolve)
+    }
+  }
+  pair.copies.start(pair.dc2.endpoints)
+  await held.promise
+  await begin(OTHER, 'second')
+  assert.equal(await look(), false)
+  await makeTokens()
+  released.resolve()
+  await ended.promise
+  await copyAndCompare(OTHER)
+})

@@ -42,8 +42,9 @@ export function changes<T extends Copied>(
 /**
  * Makes changes in their order, so many in each transaction.
  *
- * @throws REPLICATED_ELSEWHERE where another server has begun to copy since the round began; the reason of an aborted round, errors
- *   of the store itself. Records that it refuses go to `round.onUnreadable`
+ * @throws REPLICATED_ELSEWHERE where another server has begun to copy since the round began; PRIMARY_REPLACED where another
+ *   primary has been noticed since; the reason of an aborted round, errors of the store itself. Records that it refuses go to
+ *   `round.onUnreadable`
  */
 export async function writeCopies(
   state: State,
@@ -57,6 +58,7 @@ export async function writeCopies(
       await state.write((tx) => {
         round.signal.throwIfAborted()
         if (tx.copyingSince() !== round.since) throw federationError('REPLICATED_ELSEWHERE', {})
+        requireNoOtherPrimary(tx)
         for (const { write } of some) write(tx)
       })
     } catch (error) {
@@ -67,4 +69,12 @@ export async function writeCopies(
       else await writeCopies(state, some, isContended ? FEW : Math.ceil(some.length / 2), round)
     }
   }
+}
+
+/** While another primary waits for a decision, new tokens link to this datacenter's own policies, which a late round would delete. */
+function requireNoOtherPrimary(tx: WriteTx): void {
+  const followed = tx.followedPrimary()
+  if (!followed?.Offered) return
+  const { Datacenter: datacenter, ClusterID, Offered: found } = followed
+  throw federationError('PRIMARY_REPLACED', { datacenter, known: ClusterID === found ? '' : ClusterID, found })
 }
