@@ -1,6 +1,6 @@
 /** How a server finds the others of its datacenter: by the addresses of its configuration. */
-import { Backoff, type Clock, type Logger, messageOf, type Random, sleep } from '#base'
-import type { GossipPool } from '#gossip'
+import { Backoff, type Clock, type Logger, messageOf, parseHostPort, type Random, sleep } from '#base'
+import type { GossipPool, Member } from '#gossip'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 /** The attempts to join the LAN pool, which can be stopped. */
@@ -25,10 +25,16 @@ interface JoinDependencies {
 type JoinSettings = Pick<RuntimeConfig, 'startJoin' | 'retryJoin' | 'retryJoinIntervalMs' | 'retryJoinMaxAttempts'>
 type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 
+/** Whether a join address, "host", "host:port" or "name/host:port", is that of a member. Host names are not resolved. */
+function leadsTo(text: string, { address, port }: Member): boolean {
+  const at = parseHostPort(text.slice(text.indexOf('/') + 1), port)
+  return at?.host === address && at.port === port
+}
+
 /**
  * Joins the LAN members of `start_join` and `retry_join`, the latter until there is one: after pauses that grow up to
  * `retry_interval`, and for as long as `retry_max` tries with that pause between them would take. Where that has no
- * end, a server that has lost all others asks at those addresses again.
+ * end, a server that has lost all others asks again at those addresses at which it has known no member.
  */
 export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
   const stop = new AbortController()
@@ -50,8 +56,13 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
     }
   }
   /** Gossip looks only for members that have failed: it does not help a server whose one acquaintance has left. */
-  const joinWhenAlone = async (addresses: readonly string[]) => {
+  const joinWhenAlone = async (all: readonly string[]) => {
+    let addresses = all
     for (let hadOthers = false; ; ) {
+      // Who has left or was removed comes back by itself. Whatever else runs there by now may have other data, and one of two
+      // such servers stops when they meet.
+      addresses = addresses.filter((text) => !lan.members().some((member) => leadsTo(text, member)))
+      if (addresses.length === 0) return
       if (!isAlone()) hadOthers = true
       else if (hadOthers) {
         // To be alone may be right, so that nobody answers is no warning.
