@@ -12,6 +12,8 @@ const MAX_MEMBERS = 30
 const FAULTS = 8
 const MAX_FAULT_MS = 10_000
 const JOIN_RETRY_MS = 1_000
+/** Who is alone so long after its join tries again, as a server with `retry_join` does. */
+const JOIN_LASTS_MS = 30_000
 /** Time that a pool has to agree once nothing hinders it any more. */
 const SETTLED_MS = 90_000
 const CALM_MS = 10_000
@@ -32,6 +34,7 @@ export class GossipScenario {
   readonly #keyring: boolean
   /** The processes that have joined and do not leave. Two that have just started, and join only each other, would be a pool of their own. */
   readonly #inPool = new WeakSet<SimNode['core']>()
+  readonly #leaving = new WeakSet<SimNode['core']>()
 
   /** @param log - is told all that is done to the pool */
   constructor(seed: number, log: (text: string) => void) {
@@ -63,7 +66,6 @@ export class GossipScenario {
     }
     this.#heal()
     network.run(OLD_NEWS_MS)
-    for (const node of network.living()) if (isAlone(node)) this.#joinAgain(node)
     this.#settle('after the faults')
     this.#calm()
     this.#tellAll()
@@ -72,27 +74,20 @@ export class GossipScenario {
 
   /** Tries until a member of the pool has answered, as agents do; where none is left, it begins the pool. */
   #join(node: SimNode): void {
-    const others = this.#network.living().filter((other) => this.#inPool.has(other.core))
+    const others = this.#network.living().filter((other) => other !== node && this.#inPool.has(other.core))
     const target = others[this.#random.int(Math.max(1, others.length))]
     const { core } = node
-    if (!node.alive) return
+    if (!node.alive || this.#leaving.has(core)) return
     if (!target) return void this.#inPool.add(core)
     const to = [{ name: '', address: target.address, port: 8301 }]
     this.#network.act(node.name, (asker) =>
       asker.join(to, true, ({ joined }) => {
-        if (joined > 0) return void this.#inPool.add(core)
-        this.#network.clock.after(JOIN_RETRY_MS, () => {
-          if (node.core === core) this.#join(node)
+        if (joined > 0) this.#inPool.add(core)
+        this.#network.clock.after(joined > 0 ? JOIN_LASTS_MS : JOIN_RETRY_MS, () => {
+          if (node.core === core && (joined === 0 || isAlone(node))) this.#join(node)
         })
       }),
     )
-  }
-
-  /** As a server with `retry_join` does. */
-  #joinAgain(node: SimNode): void {
-    this.#log(`${node.name} is alone, and joins again`)
-    this.#inPool.delete(node.core)
-    this.#join(node)
   }
 
   #hurt(): void {
@@ -112,6 +107,7 @@ export class GossipScenario {
       this.#log(`${node.name} leaves`)
       const { core } = node
       this.#inPool.delete(core)
+      this.#leaving.add(core)
       network.act(node.name, (leaving) =>
         leaving.leave(() => {
           if (node.core === core) node.alive = false

@@ -61,7 +61,7 @@ const JOIN_KEYS: KeyTable = {
   start_join: used('strings', 'Addresses of LAN members to join, tried once at start; a failure is logged'),
   retry_join: used(
     'strings',
-    'Addresses of LAN members to join, tried until one answers, and again when all others are gone',
+    'Addresses of LAN members to join, tried until one answers and stays for `retry_interval`',
   ),
   retry_interval: used('duration', 'Longest pause between two attempts of `retry_join`; the first pauses are shorter', {
     default: 30_000,

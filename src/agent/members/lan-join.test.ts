@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { LogSink, ManualClock, silentLogger } from '#base'
+import { LogSink, ManualClock } from '#base'
 import type { Member } from '#gossip'
 import { joinLan } from './lan-join.ts'
 
@@ -27,7 +27,7 @@ async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {
   const said: string[] = []
   const lan = {
     localName: 's1',
-    members: () => [...members].map((name) => ({ name, address: '10.0.0.1', status: 'alive' }) as Member),
+    members: () => [...members].map((name) => ({ name, status: 'alive' }) as Member),
     join: async (addresses: readonly string[]) => {
       tried.push(clock.nowMs() / 1_000)
       const second = clock.nowMs() / 1_000
@@ -70,35 +70,8 @@ test('joinLan() gives up when as many whole intervals have passed as retry_max s
   assert.deepEqual((await tries(never, { startJoin: ['s2'], retryJoin: [] })).tried, [0])
 })
 
-test('joinLan() asks again once the only member that it knew has left, unless retry_max sets an end', async () => {
-  const { tried, said } = await tries({ s3: 100 }, {}, { s2: 10 })
-  assert.deepEqual(tried, [0, 30, 60, 90, 120])
-  assert.deepEqual(said, ['INFO'])
-  assert.deepEqual((await tries({ s3: 100 }, { retryJoinMaxAttempts: 3 }, { s2: 10 })).tried, [0])
-})
-
-test('joinLan() does not ask again where it has known a member, which may have left for good', async () => {
-  const [own, left, unknown] = ['10.0.0.1', '10.0.0.2:8301', '10.0.0.2:9301']
-  const clock = new ManualClock()
-  const member = (name: string, address: string) => ({ name, address, port: 8301, status: 'alive' }) as Member
-  const members = [member('s1', '10.0.0.1'), member('s2', '10.0.0.2')]
-  const asked: (readonly string[])[] = []
-  const lan = {
-    localName: 's1',
-    members: () => members,
-    join: async (addresses: readonly string[]) => {
-      asked.push(addresses)
-      return { joined: 1, errors: [] }
-    },
-  }
-  const retryJoin = [own, left, `s2/${left}`, '10.0.0.2', unknown]
-  const config = { startJoin: [], retryJoin, retryJoinIntervalMs: 30_000, retryJoinMaxAttempts: 0 }
-  const joining = joinLan(lan, config, { clock, random, log: silentLogger })
-  await turn()
-  // As after force-leave -prune, which leaves no trace of it.
-  members.pop()
-  clock.advance(30_000)
-  await turn()
-  joining.stop()
-  assert.deepEqual(asked, [retryJoin, [unknown]])
+test('joinLan() goes on when the only member that it has found leaves soon, and not when that one leaves later', async () => {
+  assert.deepEqual((await tries({ s3: 35 }, {}, { s2: 10 })).tried, [0, 30.5, 31.5, 33.5, 37.5])
+  assert.deepEqual((await tries({ s3: 100 }, {}, { s2: 40 })).tried, [0])
+  assert.deepEqual((await tries({ s3: 100 }, { retryJoinMaxAttempts: 1 }, { s2: 10 })).tried, [0])
 })
