@@ -47,7 +47,14 @@ export * as txn from './kv/txn.ts'
 export type { LiveAnswer, WaitEnd } from './live-answers.ts'
 export type { AnyOperation, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
 export { allOperations } from './operations.ts'
-export { amountAtStake, clusterIdOf, isCopiedPrimary, knownPrimary, wasCopied } from './operator/copied-primary.ts'
+export {
+  amountAtStake,
+  clusterIdOf,
+  isBesideCopies,
+  isCopiedPrimary,
+  knownPrimary,
+  wasCopied,
+} from './operator/copied-primary.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
 export * as operator from './operator/operator.ts'

@@ -30,7 +30,6 @@ import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
 import type { Rights } from '../rights.ts'
 
 export { usage } from '../catalog/usage.ts'
-export { isBesideCopies } from './copied-primary.ts'
 
 /** How long a server that gave the lead up, or was asked to, leaves it to others. */
 export const STAND_DOWN_MS = 5_000

@@ -19,9 +19,9 @@ import {
   clusterIdOf,
   connectCa,
   type Endpoints,
+  isBesideCopies,
   isCopiedPrimary,
   knownPrimary,
-  operator,
   wasCopied,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
@@ -85,7 +85,7 @@ export class PrimaryIdentity {
         ? isCopied && mayBe(found, known.ClusterID, known.DataOrigin)
         : !isCopied && mayBe(found, known.Offered, known.OfferedDataOrigin)
     // Nobody can decide for a primary without a cluster ID.
-    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => operator.isBesideCopies(tx, known)).value) {
+    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => isBesideCopies(tx, known)).value) {
       await this.#write({ ClusterID: '', DataSet: '', DataOrigin: '', ...this.#offerOf(found) }, known)
       return this.check(roots)
     }
