@@ -6,7 +6,9 @@
  * are missing in the count.
  */
 import { after } from 'node:test'
+import { isMainThread } from 'node:worker_threads'
 
+const TEST_FILE = /\.(?:test|suite)\.\w+$/
 /** A process that has nothing open ends by itself, long before. */
 const QUIET_MS = 3_000
 /** For one that is never quiet, because what it has left open goes on working. */
@@ -35,5 +37,17 @@ function usageUs() {
   return user + system
 }
 
-if (process.env.NODE_TEST_CONTEXT?.startsWith('child') && process.env.HANSE_TEST_FILES === undefined)
+/** Node takes a file for passed whose process ends with 0, also where tests of it have not run. */
+function failUnlessThrough() {
+  const fail = () => {
+    process.exitCode ||= 1
+  }
+  process.on('exit', fail)
+  after(() => void process.off('exit', fail))
+}
+
+if (process.env.NODE_TEST_CONTEXT?.startsWith('child') && process.env.HANSE_TEST_FILES === undefined) {
+  // Threads and forks of a test load this file too, and may end as they like.
+  if (isMainThread && TEST_FILE.test(process.argv[1] ?? '')) failUnlessThrough()
   after(endProcessSoon)
+}

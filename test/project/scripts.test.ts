@@ -130,7 +130,7 @@ test('files of one folder share a process; what fails there and passes alone is 
   assert.equal(run.status, 1)
 })
 
-test('a test file that leaves something open ends, all of its tests are counted, and a failure fails the run', (t) => {
+test('a test file that leaves something open ends, all of its tests are counted, and a failure or an early end fails the run', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-open-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const run = (name: string, last: string) => {
@@ -148,6 +148,7 @@ test('a test file that leaves something open ends, all of its tests are counted,
   const bad = run('bad', `test('fails', () => { throw new Error('no') })`)
   assert.match(bad.stdout, /^# tests 401$/m)
   assert.equal(bad.status, 1)
+  assert.equal(run('early', `test('ends', () => process.exit(0))\ntest('is not reached', () => {})`).status, 1)
 })
 
 test('testFiles() finds test files, in depth only when asked, and none where there is no folder', () => {
