@@ -53,6 +53,7 @@ export {
   isBesideCopies,
   isCopiedPrimary,
   knownPrimary,
+  NONE_COPIED,
   wasCopied,
 } from './operator/copied-primary.ts'
 export * as federationState from './operator/federation-state.ts'

@@ -189,22 +189,43 @@ async function failMidway(): Promise<void> {
   state.write = write
 }
 
-test('tokens keep their denials when the primary is back after one attempt has failed midway and the next one at its start', async () => {
-  const restore = await loseCopiedPrimary(OTHER)
-  await failMidway()
+/** A decision for OTHER fails at its first question to that primary. */
+function failAtStart(): Promise<void> {
   const mistyped = FollowPrimaryRequest.of({ ClusterID: OTHER, Keep: true, Token, PrimaryToken: id(5) })
-  await assert.rejects(pair.dc2.endpoints.call(followPrimary, mistyped), { code: 'PRIMARY_REFUSES' })
-  await restore()
-  assert.equal(await look(), false)
-  await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_HAS_OTHERS', message: /: role "careful"$/ })
-  await pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
-  await copyAndCompare(CLUSTER)
-})
+  return assert.rejects(pair.dc2.endpoints.call(followPrimary, mistyped), { code: 'PRIMARY_REFUSES' })
+}
+
+const twoFailures = {
+  async 'and the next one at its start'() {
+    await failMidway()
+    await failAtStart()
+  },
+  async 'while another one was about to begin'() {
+    const { state } = pair.dc2
+    const write = state.write.bind(state)
+    state.write = async (...args) => {
+      state.write = write
+      await failMidway()
+      return write(...args)
+    }
+    await failAtStart()
+  },
+}
+for (const [when, fail] of Object.entries(twoFailures)) {
+  test(`tokens keep their denials when the primary is back after one attempt has failed midway ${when}`, async () => {
+    const restore = await loseCopiedPrimary(OTHER)
+    await fail()
+    await restore()
+    assert.equal(await look(), false)
+    await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_HAS_OTHERS', message: /: role "careful"$/ })
+    await pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
+    await copyAndCompare(CLUSTER)
+  })
+}
 
 test('a primary is copied again without a decision where attempts for another one have changed nothing here', async () => {
   const restore = await loseCopiedPrimary(OTHER)
-  const mistyped = FollowPrimaryRequest.of({ ClusterID: OTHER, Keep: true, Token, PrimaryToken: id(5) })
-  await assert.rejects(pair.dc2.endpoints.call(followPrimary, mistyped), { code: 'PRIMARY_REFUSES' })
+  await failAtStart()
   await restore()
   assert.equal(await look(), true)
 })

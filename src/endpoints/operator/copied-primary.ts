@@ -8,7 +8,7 @@
  * (token-resolver.ts): whoever is an operator of another primary is nobody here until this datacenter's own operators decide for it.
  */
 import { isRootCertificate } from '#ca'
-import { type FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
+import { type FollowedPrimary, type KeptCopies, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
 import type { ReadTx } from '#state'
 import { amountOf, ownData } from './own-data.ts'
 
@@ -20,6 +20,14 @@ export function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>):
 /** Whether the noted primary has been copied; else there is only one that is offered. One without an authority has no cluster ID. */
 export function wasCopied({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
   return ClusterID !== '' || DataOrigin !== ''
+}
+
+/** What the note says of a datacenter that counts as having copied no primary: each needs a decision then. */
+export const NONE_COPIED = { ClusterID: '', DataSet: '', DataOrigin: '' } as const
+
+/** Whether `follow-primary -keep` has put any policy or role in the place of one of this datacenter. */
+export function namesCopies(copies: KeptCopies | null): boolean {
+  return Object.keys({ ...copies?.Policies, ...copies?.Roles }).length > 0
 }
 
 /** Whether a policy or role is here beside its copy, as it is from `follow-primary -keep` until the first copying. */

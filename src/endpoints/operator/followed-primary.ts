@@ -16,7 +16,7 @@ import { FollowedPrimary, FollowPrimaryRequest, KeptCopies, ZERO_TIME } from '#c
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { isBesideCopies } from './copied-primary.ts'
+import { NONE_COPIED, namesCopies } from './copied-primary.ts'
 import { keepOwnData } from './keep-own-data.ts'
 import { getCopies, linkToCopies } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
@@ -52,13 +52,13 @@ export const followPrimary = writeOperation({
       if (before.OfferedDataOrigin !== origin) throw endpointError('PRIMARY_CHANGED', { primary })
       return before
     }
-    const note = (Copies: KeptCopies | null) => {
-      // Tokens may link to copies that an earlier attempt has got, and the next note need not name them. The primary before
-      // would delete those if it came back, so it needs a decision, too.
-      const isLinked = state.read((tx) => isBesideCopies(tx, offered(tx))).value
-      const noneCopied = isLinked ? { ClusterID: '', DataSet: '', DataOrigin: '' } : {}
-      return state.write((tx) => void tx.putFollowedPrimary({ ...offered(tx), ...noneCopied, Copies }))
-    }
+    const note = (Copies: KeptCopies | null) =>
+      state.write((tx) => {
+        const before = offered(tx)
+        // Tokens may link to the copies that another attempt has noted, now or in a moment, and this note need not name them. The
+        // primary before would delete those if it came back, so it needs a decision, too.
+        tx.putFollowedPrimary({ ...before, ...(namesCopies(before.Copies) && NONE_COPIED), Copies })
+      })
     // Another server may have run an attempt, or made a token, a moment ago.
     await state.consistent()
     let copies = state.read(offered).value.Copies

@@ -11,6 +11,7 @@ import { roleBatchRead } from '../acl/roles.ts'
 import { endpointError } from '../errors.ts'
 import type { CallState } from '../grounds.ts'
 import type { CallContext } from '../operation.ts'
+import { namesCopies } from './copied-primary.ts'
 import { asking } from './keep-own-data.ts'
 import type { InPrimary } from './lost-denials.ts'
 
@@ -37,15 +38,13 @@ export async function getCopies(
       refusal ??= error
     }
   }
-  if (hasCopies(copies)) throw refusal
+  if (namesCopies(copies)) throw refusal
   return undefined
 }
 
-const hasCopies = ({ Policies, Roles }: KeptCopies) => Object.keys({ ...Policies, ...Roles }).length > 0
-
 /** A primary without access control has no policies. @throws what else is wrong */
 function withoutAccessControl(error: unknown, copies: KeptCopies): InPrimary {
-  if (hasCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
+  if (namesCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
   return { policies: new Map(), roles: new Map() }
 }
 

@@ -22,6 +22,7 @@ import {
   isBesideCopies,
   isCopiedPrimary,
   knownPrimary,
+  NONE_COPIED,
   wasCopied,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
@@ -86,7 +87,7 @@ export class PrimaryIdentity {
         : !isCopied && mayBe(found, known.Offered, known.OfferedDataOrigin)
     // Nobody can decide for a primary without a cluster ID.
     if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => isBesideCopies(tx, known)).value) {
-      await this.#write({ ClusterID: '', DataSet: '', DataOrigin: '', ...this.#offerOf(found) }, known)
+      await this.#write({ ...NONE_COPIED, ...this.#offerOf(found) }, known)
       return this.check(roots)
     }
     if (!isCopied) {
