@@ -43,7 +43,7 @@ function readStored(path: string, replaceable: boolean): string | undefined {
   return text
 }
 
-/** When the data directory was first used, in milliseconds since 1970. */
-export function begunMs(dataDir: string): number {
-  return Math.floor(statSync(join(dataDir, 'node-id')).birthtimeMs)
+/** When the data directory was first used, in milliseconds since 1970; undefined where the file system does not keep that. */
+export function begunMs(dataDir: string): number | undefined {
+  return Math.floor(statSync(join(dataDir, 'node-id')).birthtimeMs) || undefined
 }

@@ -15,8 +15,7 @@ import { sharedStore, type TestServer, testServers } from '../support/servers.ts
 const limit = { timeout: 60_000 }
 
 /** Each server has a store of its own, as the embedded one is. */
-async function apart(context: TestContext, settings = {}) {
-  const stores = new Map<string, Engine>()
+async function apart(context: TestContext, settings = {}, stores = new Map<string, Engine>()) {
   const servers = await testServers(context, { bootstrap_expect: 1, ...settings }, async (name) => {
     const store = stores.get(name) ?? (await openMemory())
     stores.set(name, store)
@@ -66,6 +65,20 @@ test('of two servers that began apart, the younger one stops when they meet', li
     /server "s1".*this one's is of .*\nhint: several servers share an etcd/,
   )
   await serves(first)
+})
+
+test('a server whose store was taken away has new data, however old its data directory is', limit, async (context) => {
+  const stores = new Map<string, Engine>()
+  const datacenter = await apart(context, {}, stores)
+  await (await datacenter.start('emptied')).agent.shutdown()
+  const real = await datacenter.start('real', { retry_join: [] })
+  await stores.get('emptied')?.close()
+  stores.delete('emptied')
+  const emptied = await datacenter.start('emptied', { retry_join: [] })
+  await lanOf(real).join([`127.0.0.1:${lanOf(emptied).port}`])
+  const stopped = await Promise.race([emptied.agent.stopped, real.agent.stopped])
+  assert.match(stopped ?? '', /server "real".*this one's is of /)
+  await serves(real)
 })
 
 test('who only claims in gossip to be a server stops nobody', limit, async (context) => {

@@ -2,7 +2,7 @@
  * The data of a core: its store, the tables that follow it, and the record that tells one set of data from another. A
  * datacenter has one set, so other servers are asked before a server begins with data of its own.
  */
-import { type Random, sleep, uuid } from '#base'
+import { sleep, uuid } from '#base'
 import { DataSet } from '#codec'
 import type { GossipPool } from '#gossip'
 import { State } from '#state'
@@ -68,7 +68,7 @@ export async function openData(
     started.add(await openSharedStore(options, dependencies, gossip.lan, oneDataSet), (shared) => shared.close())
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter })
   const state = started.add(await opening, (tables) => tables.close())
-  const own = await dataSetOf(state, oneDataSet, options, dependencies.random)
+  const own = await dataSetOf(state, oneDataSet, options, dependencies)
   started.add(oneDataSet, (watch) => watch.stop()).follow(own)
   return { store, state, mustEnd: oneDataSet.signal }
 }
@@ -110,12 +110,13 @@ async function dataSetOf(
   state: State,
   oneDataSet: OneDataSet,
   { config, dataDir }: CoreOptions,
-  random: Random,
+  { clock, random }: CoreDependencies,
 ): Promise<DataSet> {
   const known = state.read((tx) => tx.dataSet()).value
   if (known) return known
   // A store of an earlier release has data, but not this record.
-  if (state.read((tx) => tx.nodes.all()).value.length === 0) {
+  const isEmpty = state.read((tx) => tx.nodes.all()).value.length === 0
+  if (isEmpty) {
     const kept = dataLeftBehind(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
     const obstacle = await oneDataSet.obstacle({ joins: false })
@@ -125,7 +126,9 @@ async function dataSetOf(
     if (shared) return shared
     if (obstacle) throw obstacle
   }
-  const begun = DataSet.of({ ID: uuid(random), SinceMs: begunMs(dataDir) })
+  // An empty store is new, however old its directory: else it would stop the servers that have the datacenter's data.
+  const SinceMs = (isEmpty ? undefined : begunMs(dataDir)) ?? clock.wallMs()
+  const begun = DataSet.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {
     const first = tx.dataSet()
     if (first === undefined) tx.putDataSet(begun)

@@ -16,6 +16,8 @@ import { ETCD_TAG } from '../etcd/candidates.ts'
 
 /** How often servers are asked that have not yet said that they share our data. */
 const LOOK_MS = 500
+/** How often all are asked: a server may be restarted with other data so quickly that gossip tells nothing. */
+const LOOK_AT_ALL_MS = 60_000
 const CALL_TIMEOUT_MS = 2_000
 /** Between the two looks after which a server refuses to begin. */
 const CONFIRM_MS = 1_000
@@ -80,9 +82,19 @@ export class OneDataSet {
   /** From now on, until stop(), this server has this data: whoever comes to the pool is asked for theirs. */
   follow(own: DataSet): void {
     this.#own = own
-    this.#cancel = this.#dependencies.lan.on((event) => {
-      if (concernsServers(event)) void this.look()
+    const { lan, clock } = this.#dependencies
+    const lookAtAll = () => {
+      this.#sharing.clear()
+      void this.look()
+    }
+    const again = clock.every(LOOK_AT_ALL_MS, lookAtAll)
+    const stopListening = lan.on((event) => {
+      if (concernsServers(event)) lookAtAll()
     })
+    this.#cancel = () => {
+      again.cancel()
+      stopListening()
+    }
     void this.look()
   }
 
@@ -157,7 +169,6 @@ function addressOf({ address, tags }: Member): string {
   return formatHostPort(address, Number(tags['port']))
 }
 
-/** A server that was restarted with other data is another one. */
 function keyOf(member: Member): string {
   return `${member.name} ${addressOf(member)} ${member.tags['id']}`
 }
