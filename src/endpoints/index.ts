@@ -49,11 +49,13 @@ export type { AnyOperation, CallOperation, Operation, ReadArgs, ReadOperation } 
 export { allOperations } from './operations.ts'
 export {
   amountAtStake,
-  clusterIdOf,
   isBesideCopies,
   isCopiedPrimary,
+  knownBy,
   knownPrimary,
+  mayBe,
   NONE_COPIED,
+  type PrimaryMarks,
   wasCopied,
 } from './operator/copied-primary.ts'
 export * as federationState from './operator/federation-state.ts'

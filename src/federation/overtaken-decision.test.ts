@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
-import { policyHash, roleHash } from '#acl'
+import { policyHash, roleHash, tokenHash } from '#acl'
 import { ACLPolicy, ACLRole, ACLToken, ACLTokenSetRequest, DataSet, FollowPrimaryRequest } from '#codec'
 import { acl, followPrimary, seedAcls } from '#endpoints'
-import { StoredRoots } from '#state'
+import { StoredRoots, type WriteTx } from '#state'
 import type { Content } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
@@ -263,4 +263,45 @@ test('tokens keep their denials when another primary is noticed while the first 
   released.resolve()
   await ended.promise
   await copyAndCompare(OTHER)
+})
+
+/** `-keep` takes all but a global token, which the primary has with another secret. */
+async function keepAllButOne(): Promise<void> {
+  for (const [n, { state }] of [pair.dc1, pair.dc2].entries()) {
+    const token = ACLToken.of({ AccessorID: id(8), SecretID: id(6 + n), Policies: [link(READ_ONLY)] })
+    await state.write((tx) => tx.putAclToken({ ...token, Hash: tokenHash(token) }))
+  }
+  await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_HAS_OTHERS' })
+}
+const follow = () => pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
+
+const weakenings: Record<string, (tx: WriteTx, copy: ACLPolicy) => unknown> = {
+  deleted: (tx, { ID }) => tx.deleteAclPolicy(ID),
+  'given other rules': (tx, copy) => tx.putAclPolicy({ ...copy, Rules: '' }),
+  'moved to another datacenter': (tx, copy) => tx.putAclPolicy({ ...copy, Datacenters: ['dc1'] }),
+}
+for (const [how, weaken] of Object.entries(weakenings)) {
+  test(`tokens go whose denial was ${how} in the primary before the decision, also where a role names it`, async () => {
+    await keepAllButOne()
+    await pair.dc1.state.write((tx) => weaken(tx, tx.aclPolicies.byName('no-secrets') ?? assert.fail()))
+    await follow()
+    const local = pair.dc2.state.read((tx) => tx.aclTokens.all().filter(({ Local }) => Local)).value
+    assert.deepEqual(local, [])
+  })
+}
+
+test('no token goes for what a primary lacks that has replaced the offered one unnoticed', async () => {
+  await keepAllButOne()
+  const restore = await save()
+  await begin(OTHER, 'second')
+  await assert.rejects(follow(), { code: 'PRIMARY_CHANGED' })
+  await restore()
+  await follow()
+  await copyAndCompare(CLUSTER)
+})
+
+test('nothing is kept in a primary that has replaced the offered one unnoticed', async () => {
+  await begin(CLUSTER, 'second')
+  await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_CHANGED' })
+  assert.equal(pair.dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value, undefined)
 })

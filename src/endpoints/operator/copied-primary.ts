@@ -13,8 +13,22 @@ import type { ReadTx } from '#state'
 import { amountOf, ownData } from './own-data.ts'
 
 /** "<cluster ID>.consul", as ConnectCA.Roots says it; empty while the primary has no certificate authority. */
-export function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string {
+function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string {
   return TrustDomain.replace(/\.consul$/, '')
+}
+
+/** By what a primary and its data are known. */
+export type PrimaryMarks = Pick<FollowedPrimary, 'ClusterID' | 'DataSet' | 'DataOrigin'>
+
+/** The marks in a primary's answer. */
+export function knownBy(roots: PrimaryRoots): PrimaryMarks {
+  return { ClusterID: clusterIdOf(roots), DataSet: roots.DataSet, DataOrigin: roots.DataOrigin }
+}
+
+/** Whether a primary is the noted one, as far as both say where their data began. */
+export function mayBe(found: PrimaryMarks, clusterId: string, origin: string): boolean {
+  const isUntold = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
+  return found.ClusterID === clusterId && (isUntold || found.DataOrigin === origin)
 }
 
 /** Whether the noted primary has been copied; else there is only one that is offered. One without an authority has no cluster ID. */
@@ -23,7 +37,7 @@ export function wasCopied({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
 }
 
 /** What the note says of a datacenter that counts as having copied no primary: each needs a decision then. */
-export const NONE_COPIED = { ClusterID: '', DataSet: '', DataOrigin: '' } as const
+export const NONE_COPIED: PrimaryMarks = { ClusterID: '', DataSet: '', DataOrigin: '' }
 
 /** Whether `follow-primary -keep` has put any policy or role in the place of one of this datacenter. */
 export function namesCopies(copies: KeptCopies | null): boolean {

@@ -12,12 +12,13 @@
  */
 import { builtinPolicyById } from '#acl'
 import { messageOf } from '#base'
-import { FollowedPrimary, FollowPrimaryRequest, KeptCopies, ZERO_TIME } from '#codec'
+import { DCSpecificRequest, FollowedPrimary, FollowPrimaryRequest, KeptCopies, ZERO_TIME } from '#codec'
 import type { ReadTx } from '#state'
+import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { NONE_COPIED, namesCopies } from './copied-primary.ts'
-import { keepOwnData } from './keep-own-data.ts'
+import { knownBy, mayBe, NONE_COPIED, namesCopies } from './copied-primary.ts'
+import { asking, keepOwnData } from './keep-own-data.ts'
 import { getCopies, linkToCopies } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
 import { ownData } from './own-data.ts'
@@ -59,9 +60,16 @@ export const followPrimary = writeOperation({
         // primary before would delete those if it came back, so it needs a decision, too.
         tx.putFollowedPrimary({ ...before, ...(namesCopies(before.Copies) && NONE_COPIED), Copies })
       })
+    // Another primary may have come that is not noted yet. What it lacks is not gone, and nothing is written there.
+    const requireOffered = async () => {
+      const found = knownBy(await asking(context, '')(roots, DCSpecificRequest.of()))
+      if (!mayBe(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
+    }
     // Another server may have run an attempt, or made a token, a moment ago.
     await state.consistent()
     let copies = state.read(offered).value.Copies
+    const isAsked = Keep || context.acl.enabled
+    if (isAsked) await requireOffered()
     if (Keep) {
       await note(null)
       const kept = await keepOwnData(context, state.read(ownData).value, tokenThere).catch(refused)
@@ -76,7 +84,9 @@ export const followPrimary = writeOperation({
     }
     copies ??= KeptCopies.of()
     const there = await getCopies(context, copies, tokenThere).catch(refused)
+    if (isAsked) await requireOffered()
     const { decided, deleted } = await linkToCopies(state, {
+      datacenter: context.datacenter,
       copies,
       losesDenial: losesDenial(context, new Map(Object.entries({ ...copies.Policies, ...copies.Roles })), there),
       check: offered,

@@ -37,6 +37,7 @@ test('tokens are linked to more policies than a transaction can look at', async 
   const acl = { ...one.of('dc1').endpoints.acl, enabled: true }
   try {
     const { deleted } = await linkToCopies(state, {
+      datacenter: 'dc1',
       copies,
       losesDenial: losesDenial({ acl, datacenter: 'dc1' }, new Map(Object.entries(copies.Policies ?? {})), there),
       check: () => {},
@@ -66,6 +67,7 @@ test('a token that another server commits just before the decision is linked, to
       tx.putAclToken(ACLToken.of({ AccessorID: id(3), SecretID: id(3), Local: true, Policies })),
     )
     await linkToCopies(state, {
+      datacenter: 'dc2',
       copies: KeptCopies.of({ Policies: { [id(1)]: id(2) } }),
       losesDenial: () => false,
       check: () => {},

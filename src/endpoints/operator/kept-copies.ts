@@ -1,7 +1,7 @@
 /**
  * The copies in the primary of what this datacenter has made (keep-own-data.ts): they take its place once the primary is followed.
  */
-import { builtinPolicyById, roleHash, tokenHash } from '#acl'
+import { builtinPolicyById, policiesInForce, roleHash, tokenHash } from '#acl'
 import { messageOf } from '#base'
 import { ACLPolicyBatchGetRequest, ACLRoleBatchGetRequest, type ACLToken, type KeptCopies } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
@@ -92,6 +92,7 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
 
 /** How tokens are prepared for a decision. */
 interface Decision<T> {
+  readonly datacenter: string
   readonly copies: KeptCopies
   /** Whether a token would lose a denial with the links that it gets: then it is deleted. */
   readonly losesDenial: (tx: ReadTx, token: ACLToken) => boolean
@@ -108,7 +109,7 @@ interface Decision<T> {
  */
 export async function linkToCopies<T extends object>(
   state: CallState,
-  { copies, losesDenial, check, decide }: Decision<T>,
+  { datacenter, copies, losesDenial, check, decide }: Decision<T>,
 ): Promise<{ readonly decided: T; readonly deleted: readonly string[] }> {
   const policies = new Map(Object.entries(copies.Policies ?? {}))
   const roles = new Map(Object.entries(copies.Roles ?? {}))
@@ -143,7 +144,16 @@ export async function linkToCopies<T extends object>(
     await state.write((tx) => {
       const role = tx.aclRoles.get(ID)
       if (role === undefined) return
-      const next = { ...role, Policies: anew(role.Policies, policies) }
+      // Tokens are judged by what the role says now, so it must go on saying that: the copy may have been changed or deleted since.
+      const rulesOf = (id: string) => {
+        const policy = tx.aclPolicies.get(id)
+        return policy && policiesInForce([policy], datacenter)[0]?.Rules
+      }
+      const Policies = role.Policies?.map((link) => {
+        const copy = policies.get(link.ID) ?? link.ID
+        return rulesOf(copy) === rulesOf(link.ID) ? { ...link, ID: copy } : link
+      })
+      const next = { ...role, Policies: Policies ?? null }
       tx.putAclRole({ ...next, Hash: roleHash(next) })
     })
   }

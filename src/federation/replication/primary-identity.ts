@@ -16,13 +16,15 @@ import { type Clock, type Logger, messageOf } from '#base'
 import { DCSpecificRequest, FollowedPrimary, KeptCopies, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
 import {
   amountAtStake,
-  clusterIdOf,
   connectCa,
   type Endpoints,
   isBesideCopies,
   isCopiedPrimary,
+  knownBy,
   knownPrimary,
+  mayBe,
   NONE_COPIED,
+  type PrimaryMarks,
   wasCopied,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
@@ -34,18 +36,11 @@ export interface PrimaryIdentityDependencies {
   readonly log: Logger
 }
 
-type Data = Pick<FollowedPrimary, 'ClusterID' | 'DataSet' | 'DataOrigin'>
-type Change = Data & Pick<FollowedPrimary, 'Offered' | 'OfferedDataOrigin' | 'OfferedAt'>
+type Change = PrimaryMarks & Pick<FollowedPrimary, 'Offered' | 'OfferedDataOrigin' | 'OfferedAt'>
 const NOT_OFFERED = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
 
-function isSame(one: Data, other: Data): boolean {
+function isSame(one: PrimaryMarks, other: PrimaryMarks): boolean {
   return one.ClusterID === other.ClusterID && one.DataSet === other.DataSet && one.DataOrigin === other.DataOrigin
-}
-
-/** Whether a primary is the noted one, as far as both say where their data began. */
-function mayBe(found: Data, clusterId: string, origin: string): boolean {
-  const isUntold = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
-  return found.ClusterID === clusterId && (isUntold || found.DataOrigin === origin)
 }
 
 /** Remembers which primary is copied, and refuses another one. */
@@ -73,7 +68,7 @@ export class PrimaryIdentity {
   /** @param roots - that the primary has now @throws PRIMARY_REPLACED, OWN_DATA */
   async check(roots: PrimaryRoots): Promise<void> {
     const { state, log } = this.#dependencies
-    const found = { ClusterID: clusterIdOf(roots), DataSet: roots.DataSet, DataOrigin: roots.DataOrigin }
+    const found = knownBy(roots)
     const known = this.#known()
     if (known === undefined || !wasCopied(known)) {
       // Another server may have met another cluster, or somebody have decided, at the same time.
@@ -104,13 +99,13 @@ export class PrimaryIdentity {
   }
 
   /** Notes which other primary there is, for somebody to decide. */
-  async #offer(found: Data, known: FollowedPrimary | undefined): Promise<void> {
+  async #offer(found: PrimaryMarks, known: FollowedPrimary | undefined): Promise<void> {
     const { ClusterID, DataSet, DataOrigin, Offered, OfferedDataOrigin } = known ?? FollowedPrimary.of()
     if (found.ClusterID === '' || mayBe(found, Offered, OfferedDataOrigin)) return
     await this.#write({ ClusterID, DataSet, DataOrigin, ...this.#offerOf(found) }, known)
   }
 
-  #offerOf({ ClusterID, DataOrigin }: Data): Omit<Change, keyof Data> {
+  #offerOf({ ClusterID, DataOrigin }: PrimaryMarks): Omit<Change, keyof PrimaryMarks> {
     const OfferedAt = new Date(this.#dependencies.clock.wallMs()).toISOString()
     return { Offered: ClusterID, OfferedDataOrigin: DataOrigin, OfferedAt }
   }
@@ -120,7 +115,7 @@ export class PrimaryIdentity {
    *
    * @returns false where something else was noted meanwhile @throws OWN_DATA where that would replace what was made here
    */
-  async #meet(found: Data, known: FollowedPrimary | undefined): Promise<boolean> {
+  async #meet(found: PrimaryMarks, known: FollowedPrimary | undefined): Promise<boolean> {
     const amount = this.#dependencies.state.read((tx) => amountAtStake(tx, this.#datacenter, found.ClusterID)).value
     if (amount === '') {
       // A new primary has no authority yet, and one without connect never has. What is copied from either is not own data.
