@@ -3,21 +3,14 @@
  * the data are back, or somebody decides. Primaries that do not say where their data began are followed as before.
  */
 import assert from 'node:assert/strict'
-import { X509Certificate } from 'node:crypto'
 import { afterEach, beforeEach, test } from 'node:test'
 import { ManualClock } from '#base'
-import {
-  CARoot,
-  createCertificateAuthority,
-  DataSet,
-  FollowedPrimary,
-  FollowPrimaryRequest,
-  ServiceDefaults,
-} from '#codec'
+import { DataSet, FollowedPrimary, FollowPrimaryRequest, ServiceDefaults } from '#codec'
 import { configEntry, federationState, followPrimary } from '#endpoints'
-import { StoredAuthority, StoredRoots } from '#state'
+import { StoredRoots } from '#state'
 import type { Content } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
+import { authorityOf } from './authority-fixture.ts'
 import { type CopyingPair, copiesInto, copyingPair, dependencies } from './replication/copies-fixture.ts'
 
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
@@ -33,21 +26,6 @@ beforeEach(async () => {
   ;({ both, dc1, dc2, copies, identity, close } = await copyingPair())
 })
 afterEach(() => close())
-
-const made = new Map<string, { readonly root: CARoot; readonly authority: StoredAuthority }>()
-/** The certificate authority that a test calls by this name. */
-function authorityOf(name: string) {
-  const known = made.get(name)
-  if (known !== undefined) return known
-  const { certPem, keyPem } = createCertificateAuthority()
-  const ID = new X509Certificate(certPem).fingerprint.toLowerCase()
-  const authority = {
-    root: CARoot.of({ ID, Active: true, RootCert: certPem }),
-    authority: StoredAuthority.of({ RootID: ID, CertPEM: certPem, KeyPEM: keyPem }),
-  }
-  made.set(name, authority)
-  return authority
-}
 
 /** A server begins with no data but a certificate authority. Without an ID, it is of a release that has no data sets. */
 const begin = (dataSet: string, root: string) =>
@@ -214,20 +192,24 @@ test('a snapshot with the roots of the primary, which everybody may read, does n
   copies.start(dc2.endpoints)
   await holds('web')
   await trust('old')
+  copies.stop()
   // Whoever has the first token of the empty server can restore anything there.
   const { root } = authorityOf('old')
   const { authority } = authorityOf('other')
-  for (const Roots of [[root], [authorityOf('other').root, { ...root, Active: false }]]) {
-    await begin('second', 'new')
+  const own = authorityOf('other').root
+  for (const Roots of [[root], [own], [own, { ...root, Active: false }], [own, root]]) {
+    // The ID of the data set is no secret either.
+    await begin('first', 'new')
     await dc1.state.write((tx) => {
       tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots }))
       tx.putCaAuthority(authority)
     })
     const { records, index } = await dump()
-    await restore({ records: withoutDataSet(records), index })
-    await isRefused()
-    copies.wake()
-    await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
+    for (const forged of [records, withoutDataSet(records)]) {
+      await begin('second', 'new')
+      await restore({ records: forged, index })
+      await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
+    }
   }
   assert.deepEqual(held(), ['web'])
 })
@@ -247,6 +229,24 @@ test('once it has got a snapshot that does not say where its data began, a prima
   await begin('third', 'old')
   await isRefused()
   assert.deepEqual(held(), ['since', 'web'])
+})
+
+test('a primary that was restored with a root that is not known here is followed once somebody has decided', async () => {
+  await begin('first', 'old')
+  await write('web')
+  copies.start(dc2.endpoints)
+  await holds('web')
+  await trust('old')
+  await begin('first', 'rotated')
+  await write('api')
+  const snapshot = await dump()
+  await begin('second', 'new')
+  await restore(snapshot)
+  await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
+  await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER }))
+  await write('since')
+  copies.wake()
+  await holds('api', 'since')
 })
 
 test('whichever snapshot a primary gets, it is followed', async () => {

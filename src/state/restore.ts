@@ -75,15 +75,17 @@ export async function* restored(
   ]
   const replaced = new Set(own.map(({ key }) => key))
   let authority: StoredAuthority | undefined
+  let lacksRootKey = false
   for await (const batch of records) {
     const next: Content[] = []
     for (const record of batch) {
       // Both come before the data set, by the order of keys.
       if (record.key === AUTHORITY_KEY) authority = authorityIn(record)
       if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
+        lacksRootKey = Boolean(rootsIn(record).Roots?.length)
         own[0] = dataSetRecord(dataSet, '')
       }
-      if (dataSet && record.key === DATA_SET_KEY && own[0]?.key === DATA_SET_KEY) {
+      if (dataSet && record.key === DATA_SET_KEY && own[0]?.key === DATA_SET_KEY && !lacksRootKey) {
         own[0] = dataSetRecord(dataSet, originIn(record))
       }
       while (own[0] && Buffer.compare(Buffer.from(own[0].key), Buffer.from(record.key)) <= 0)
@@ -112,12 +114,12 @@ const authorityIn = ({ value }: Content): StoredAuthority =>
 const rootsIn = ({ value }: Content): StoredRoots => decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
 
 /**
- * Whether a dump has the key of the root in force, as that of a primary has. Everybody may read roots: with them alone, a dump that does
- * not say where its data began could be made to pass for that of another datacenter, and its secondaries would follow.
+ * Whether a dump has the key of the root in force, as that of a primary has. Everybody may read roots: with them alone, a dump
+ * could be made to pass for that of another datacenter, and its secondaries would follow.
  */
 function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | undefined): boolean {
-  const root = Roots?.find(({ Active }) => Active)
-  if (root === undefined || !authority?.KeyPEM) return false
+  const [root, another] = Roots?.filter(({ Active }) => Active) ?? []
+  if (root === undefined || another !== undefined || !authority?.KeyPEM) return false
   try {
     const certificate = new X509Certificate(root.RootCert)
     const isItself = certificate.fingerprint.toLowerCase() === root.ID.toLowerCase()

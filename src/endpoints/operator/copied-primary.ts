@@ -57,12 +57,14 @@ export function isCopiedPrimary(tx: ReadTx, known: FollowedPrimary, roots: Prima
   if (known.ClusterID !== '' && known.ClusterID !== clusterIdOf(roots)) return false
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
-  if (known.DataOrigin === '' || isKnown(DataSet) || isKnown(DataOrigin)) return true
-  if (DataOrigin !== '' && (known.DataSet !== '' || known.DataOrigin !== UNKNOWN_ORIGIN)) return false
-  // Earlier releases do not say where their data began, and going back to one takes a new data set, into which a snapshot is restored:
-  // then the root in force tells, if the primary had it before. Its other roots prove nothing, since their certificates are public;
-  // and a snapshot that lacks the key of the one in force is not taken for earlier data (state/restore.ts). An earlier release does not
-  // look for that key, so there any root tells as much, and the one in force may have been changed a moment ago.
+  // Right after a decision, the origin is all that is noted.
+  if (known.DataOrigin === '' || isKnown(DataSet) || (known.DataSet === '' && isKnown(DataOrigin))) return true
+  const isUntold = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
+  if (!isUntold && !isKnown(DataOrigin)) return false
+  // A snapshot was restored into a new data set. Its origin is no secret, and earlier releases do not say any: so the root in force
+  // tells, if the primary had it before. Its other roots prove nothing, since their certificates are public; and a snapshot that lacks
+  // the key of the one in force is not taken for earlier data (state/restore.ts). An earlier release does not look for that key, so
+  // there any root tells as much, and the one in force may have been changed a moment ago.
   const before = tx.caRoots()?.Roots ?? []
   const tells = (root: { readonly Active: boolean }) => root.Active || DataSet === ''
   return before.length === 0 || before.some(({ ID }) => Roots?.some((root) => tells(root) && root.ID === ID))
