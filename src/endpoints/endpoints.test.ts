@@ -258,7 +258,7 @@ test('live() shares one answer between callers that differ only in how they ask'
   const near = catalog.listNodes.args.of({ Source: QuerySource.of({ Datacenter: 'dc1', Node: 'n' }) })
   assert.equal(dc1.endpoints.live(catalog.listNodes, near), undefined, 'distances change without an index')
   await register(dc1, 'brand-new')
-  assert.equal(plain.outdated, true)
+  assert.equal(plain.validity.outdated, true)
   const next = dc1.endpoints.live(catalog.listServices, stale)
   assert.ok(next && next.index > plain.index)
   assert.deepEqual(next.reply.Services?.['brand-new'], [])

@@ -44,7 +44,7 @@ export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
 export { expireSessions } from './kv/session-expiry.ts'
 export * as txn from './kv/txn.ts'
-export type { LiveAnswer, WaitEnd } from './live-answers.ts'
+export type { LiveAnswer, Validity, WaitEnd } from './live-answers.ts'
 export type { AnyOperation, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
 export { allOperations } from './operations.ts'
 export {

@@ -87,7 +87,7 @@ test('get() gives the same answer to all until it changes, then a new one', () =
   assert.equal(first.reply.Index, 7)
   assert.equal(first.reply.KnownLeader, true)
   topic.change(1)
-  assert.equal(first.outdated, true)
+  assert.equal(first.validity.outdated, true)
   assert.equal(answers.size, 0)
   assert.equal(answers.get(topic.question('a')).index, 8)
   assert.equal(topic.runs, 2)

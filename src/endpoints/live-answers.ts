@@ -49,16 +49,21 @@ export interface WaitEnd<R> {
   failed(error: unknown): void
 }
 
+/** Whether an answer is still good. It does not hold the reply, which may be far larger than what a cache has made of it. */
+export interface Validity {
+  /** True once something that the answer has read has changed. */
+  readonly outdated: boolean
+  /** Calls back once it is outdated, before anybody can have heard of what has changed. @returns cancels */
+  onOutdated(callback: () => void): () => void
+}
+
 /** An answer that knows when it is out of date. */
 export interface LiveAnswer<R> {
   /** The reply with its QueryMeta. It is shared and must not be changed. */
   readonly reply: R
   /** The highest index that changed what it read, at least 1. */
   readonly index: number
-  /** True once something that it read has changed. */
-  readonly outdated: boolean
-  /** Calls back once it is outdated, before anybody can have heard of what has changed. @returns cancels */
-  onOutdated(callback: () => void): () => void
+  readonly validity: Validity
   /** What `make` gives, made once per format as long as few formats are asked for, and kept with the answer. */
   bytes(format: string, make: (reply: R) => Rendered): Rendered
   /**
@@ -80,10 +85,43 @@ export interface Question<R extends QueryMeta> {
   run(): Reading<R>
 }
 
+const FIRED = {
+  fired: true,
+  onFire(callback: () => void): () => void {
+    let isCancelled = false
+    queueMicrotask(() => isCancelled || callback())
+    return () => {
+      isCancelled = true
+    }
+  },
+}
+
+class WatchedValidity implements Validity {
+  #watch: Pick<Watch, 'fired' | 'onFire'>
+
+  constructor(watch: Watch) {
+    this.#watch = watch
+  }
+
+  /** Lets go of a watch that has fired: it names all that was read, which may be every node. */
+  release(): void {
+    if (this.#watch.fired) this.#watch = FIRED
+  }
+
+  get outdated(): boolean {
+    return this.#watch.fired
+  }
+
+  onOutdated(callback: () => void): () => void {
+    return this.#watch.onFire(callback)
+  }
+}
+
 class Answer<R extends QueryMeta> implements LiveAnswer<R> {
   readonly reply: R
   readonly index: number
   readonly watch: Watch
+  readonly validity: WatchedValidity
   readonly #question: Question<R>
   readonly #answers: LiveAnswers
   readonly #renderings: Renderings
@@ -93,17 +131,10 @@ class Answer<R extends QueryMeta> implements LiveAnswer<R> {
     this.index = Math.max(1, reading.index)
     this.reply = Object.freeze({ ...reading.value, Index: this.index, KnownLeader: true, LastContact: 0 })
     this.watch = reading.watch
+    this.validity = new WatchedValidity(reading.watch)
     this.#question = question
     this.#answers = answers
     this.#renderings = new Renderings((byBytes) => answers.rendered(question.key, this, byBytes))
-  }
-
-  get outdated(): boolean {
-    return this.watch.fired
-  }
-
-  onOutdated(callback: () => void): () => void {
-    return this.watch.onFire(callback)
   }
 
   bytes(format: string, make: (reply: R) => Rendered): Rendered {
@@ -124,18 +155,39 @@ export interface Hold<R> {
   wait: LiveAnswer<R>['wait']
 }
 
+class HeldValidity implements Validity {
+  readonly #shared: Validity
+  readonly #hold: Omit<Hold<unknown>, 'wait'>
+
+  constructor(shared: Validity, hold: Omit<Hold<unknown>, 'wait'>) {
+    this.#shared = shared
+    this.#hold = hold
+  }
+
+  get outdated(): boolean {
+    return this.#shared.outdated || !this.#hold.stands()
+  }
+
+  onOutdated(callback: () => void): () => void {
+    const cancels = [this.#shared.onOutdated(callback), this.#hold.onChange(callback)]
+    return () => {
+      for (const cancel of cancels) cancel()
+    }
+  }
+}
+
 /**
  * A shared answer in the hands of one caller: for that one it is over also when the caller's token, or what this may do, has
- * changed. Whatever a caller makes of the answer and keeps is to be kept with this object.
+ * changed. Whatever a caller makes of the answer and keeps is to be kept with this object's validity.
  */
 export class HeldAnswer<R> implements LiveAnswer<R> {
   readonly wait: LiveAnswer<R>['wait']
+  readonly validity: Validity
   readonly #answer: LiveAnswer<R>
-  readonly #hold: Hold<R>
 
   constructor(answer: LiveAnswer<R>, hold: Hold<R>) {
     this.#answer = answer
-    this.#hold = hold
+    this.validity = new HeldValidity(answer.validity, hold)
     this.wait = hold.wait
   }
 
@@ -145,17 +197,6 @@ export class HeldAnswer<R> implements LiveAnswer<R> {
 
   get index(): number {
     return this.#answer.index
-  }
-
-  get outdated(): boolean {
-    return this.#answer.outdated || !this.#hold.stands()
-  }
-
-  onOutdated(callback: () => void): () => void {
-    const cancels = [this.#answer.onOutdated(callback), this.#hold.onChange(callback)]
-    return () => {
-      for (const cancel of cancels) cancel()
-    }
   }
 
   bytes(format: string, make: (reply: R) => Rendered): Rendered {
@@ -295,13 +336,13 @@ export class LiveAnswers {
     const { key } = question
     if (question.volatile) return new Answer(this, question)
     const kept = this.#kept.get(key)
-    if (kept !== undefined && !kept.answer.outdated) {
+    if (kept !== undefined && !kept.answer.watch.fired) {
       this.#kept.delete(key)
       this.#kept.set(key, kept)
       return ofQuestion(kept.answer)
     }
     const waitedFor = this.#groups.get(key)?.answer
-    if (waitedFor !== undefined && !waitedFor.outdated) return ofQuestion(waitedFor)
+    if (waitedFor !== undefined && !waitedFor.watch.fired) return ofQuestion(waitedFor)
     this.#drop(key)
     const answer = new Answer(this, question)
     this.#keep(key, answer)
@@ -324,6 +365,7 @@ export class LiveAnswers {
     this.#kept.delete(key)
     this.#keptBytes -= kept.bytes
     kept.unwatch()
+    kept.answer.validity.release()
   }
 
   #evict(): void {

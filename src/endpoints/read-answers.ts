@@ -139,7 +139,7 @@ export class ReadAnswers {
       if (operation.authorize === undefined) return next
       const allowed = this.#question(operation, args, rights)
       // The right was asked of what the tables hold now, so the answer has to be of now.
-      return next.outdated ? this.#answers.get(allowed) : next
+      return next.validity.outdated ? this.#answers.get(allowed) : next
     }
     return new HeldAnswer(answer, {
       stands,

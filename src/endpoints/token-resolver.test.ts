@@ -157,7 +157,7 @@ test('an answer that someone holds is over with the rights of that one alone', (
     const held = [live(one), live(two)]
     await dc1.state.write((tx) => tx.deleteAclToken(one))
     assert.deepEqual(
-      held.map((answer) => answer?.outdated),
+      held.map((answer) => answer?.validity.outdated),
       [true, false],
     )
     const waited = (answer: (typeof held)[number]) =>

@@ -2,7 +2,7 @@
  * An answer before it is cut to size: units that may be shuffled and dropped, and what goes with all of them.
  */
 import { ipToBytes } from '#base'
-import type { LiveAnswer } from '#endpoints'
+import type { Validity } from '#endpoints'
 import { type DnsRecord, RCODE, type RecordData, TYPE, type WireName, wireName } from './message.ts'
 
 /** One answer with the records that go with it: dropped together. `extra` goes first when room is short. */
@@ -11,9 +11,6 @@ export interface Unit {
   readonly essential: readonly DnsRecord[]
   readonly extra: readonly DnsRecord[]
 }
-
-/** Something that an answer was made from: the answer may be used again until it is outdated. */
-export type Source = Pick<LiveAnswer<unknown>, 'outdated' | 'onOutdated'>
 
 export interface Resolution {
   readonly rcode: number
@@ -25,7 +22,7 @@ export interface Resolution {
   /** Which answers are given when they are limited in number: any of them, or the first. `no`: they are not limited. */
   readonly choice: 'any' | 'first' | 'no'
   /** What it was made from; it may be used again until one of these fires. Undefined: not at all. */
-  readonly sources: readonly Source[] | undefined
+  readonly sources: readonly Validity[] | undefined
 }
 
 const EMPTY: Resolution = {

@@ -26,6 +26,7 @@ import {
   internal,
   preparedQuery,
   type ReadOperation,
+  type Validity,
 } from '#endpoints'
 import { calledName, upstreamId } from '#mesh'
 import type { netError } from '#net'
@@ -43,16 +44,7 @@ import {
   wireName,
 } from './message.ts'
 import { txtData } from './message-writer.ts'
-import {
-  addressRecord,
-  alone,
-  type Resolution,
-  record,
-  resolution,
-  type Source,
-  type Unit,
-  wants,
-} from './resolution.ts'
+import { addressRecord, alone, type Resolution, record, resolution, type Unit, wants } from './resolution.ts'
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
 
@@ -88,7 +80,7 @@ const HIDDEN: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof e
   'REMOTE_REFUSED',
 ])
 
-type Reading<R> = { readonly reply: R; readonly source: Source | undefined }
+type Reading<R> = { readonly reply: R; readonly source: Validity | undefined }
 
 export class Resolver {
   readonly settings: DnsSettings
@@ -147,7 +139,7 @@ export class Resolver {
     const args = { ...what, Token }
     if (args.Datacenter === endpoints.datacenter) {
       const live = endpoints.live(operation, args)
-      if (live !== undefined) return use({ reply: live.reply, source: live })
+      if (live !== undefined) return use({ reply: live.reply, source: live.validity })
     }
     return this.#inTime(ended, (signal) =>
       endpoints.call(operation, args, { signal }).then((reply) => use({ reply, source: undefined })),

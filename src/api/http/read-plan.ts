@@ -12,6 +12,7 @@ import {
   type Endpoints,
   type LiveAnswer,
   type ReadOperation,
+  type Validity,
   type WaitEnd,
 } from '#endpoints'
 import { type Answer, API_HEADERS, errorAnswer, type HeaderList } from './answer.ts'
@@ -70,7 +71,7 @@ export interface ReadPlan {
   /** The answer where it is known at once, else undefined: it is delivered later. Never throws: errors are answers. */
   serve(gzip: boolean, caller: ReadCaller): Answer | undefined
   /** The answer that was given before without its age, for who may give it, too, until it is outdated. */
-  lend(gzip: boolean): { readonly answer: Answer; readonly onOutdated: LiveAnswer<unknown>['onOutdated'] } | undefined
+  lend(gzip: boolean): { readonly answer: Answer; readonly onOutdated: Validity['onOutdated'] } | undefined
   /** Bytes of body that the plan holds. */
   readonly heldBytes: number
 }
@@ -93,8 +94,8 @@ const LOCAL_TOKEN_HEADER = 'X-Hanse-Local-Token'
 /** Something was left out that the caller's token may not see. */
 export const FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
-interface Prepared<R> {
-  readonly live: LiveAnswer<R>
+interface Prepared {
+  readonly validity: Validity
   readonly plain: Answer
   readonly zipped: Answer | undefined
 }
@@ -118,7 +119,7 @@ class Plan<A, R> implements ReadPlan {
   readonly #consistency: HeaderList
   readonly #minIndex: number
   readonly #cached: boolean
-  #prepared: Prepared<R & QueryMeta> | undefined
+  #prepared: Prepared | undefined
 
   constructor(options: ReadPlanOptions<A, R>) {
     this.#options = options
@@ -136,7 +137,7 @@ class Plan<A, R> implements ReadPlan {
     const prepared = this.#prepared
     if (
       prepared === undefined ||
-      prepared.live.outdated ||
+      prepared.validity.outdated ||
       this.#minIndex !== 0 ||
       !this.#options.context.endpoints.fresh(this.#options.args)
     ) {
@@ -150,7 +151,7 @@ class Plan<A, R> implements ReadPlan {
     // What is said of a cache depends on who asks first, and who names an age of his own has it checked each time.
     const isOwn = this.#cached || this.#options.args.MaxStaleDuration > 0
     if (prepared === undefined || isOwn || this.again(gzip) === undefined) return undefined
-    return { answer: this.#shared(prepared, gzip), onOutdated: (callback) => prepared.live.onOutdated(callback) }
+    return { answer: this.#shared(prepared, gzip), onOutdated: (callback) => prepared.validity.onOutdated(callback) }
   }
 
   serve(gzip: boolean, caller: ReadCaller): Answer | undefined {
@@ -219,24 +220,26 @@ class Plan<A, R> implements ReadPlan {
     }
   }
 
-  #prepare(live: LiveAnswer<R & QueryMeta>, gzip: boolean): Prepared<R & QueryMeta> | Promise<Prepared<R & QueryMeta>> {
+  #prepare(live: LiveAnswer<R & QueryMeta>, gzip: boolean): Prepared | Promise<Prepared> {
     const { context, present, pretty } = this.#options
+    const { validity } = live
     const presented = present(live.reply)
     const format = this.#format()
     const json = presented.kind === 'json' ? live.bytes(format, () => presented.write(pretty, context.work)) : undefined
-    return andThen(json, (body): Prepared<R & QueryMeta> | Promise<Prepared<R & QueryMeta>> => {
+    return andThen(json, (body): Prepared | Promise<Prepared> => {
       const plain = this.#compose(presented, live.reply, body)
-      if (!isToZip(plain, gzip)) return { live, plain, zipped: undefined }
-      const zipped = live.bytes(`${format} gzip ${plain.status}`, () => context.work.run(gzipInSteps(plain.body)))
-      return andThen(zipped, (bytes) => ({ live, plain, zipped: zippedAs(plain, bytes) }))
+      if (!isToZip(plain, gzip)) return { validity, plain, zipped: undefined }
+      const zipped = live.bytes(`gzip ${plain.status} ${format}`, () => context.work.run(gzipInSteps(plain.body)))
+      return andThen(zipped, (bytes) => ({ validity, plain, zipped: zippedAs(plain, bytes) }))
     })
   }
 
+  /** A route's format begins with its own name and may end with a caller's words, so all else stands before it. */
   #format(): string {
-    return this.#options.pretty ? `${this.#options.format} pretty` : this.#options.format
+    return this.#options.pretty ? `pretty ${this.#options.format}` : this.#options.format
   }
 
-  #answer(prepared: Prepared<R & QueryMeta>, gzip: boolean, known: boolean): Answer {
+  #answer(prepared: Prepared, gzip: boolean, known: boolean): Answer {
     const shared = this.#shared(prepared, gzip)
     const contact = this.#options.context.endpoints.contact()
     const answer = contact === ALWAYS_FRESH ? shared : withContact(shared, contact)
@@ -245,7 +248,7 @@ class Plan<A, R> implements ReadPlan {
     return { status: answer.status, headers: [...cache, ...answer.headers], body: answer.body }
   }
 
-  #shared(prepared: Prepared<R & QueryMeta>, gzip: boolean): Answer {
+  #shared(prepared: Prepared, gzip: boolean): Answer {
     return (gzip ? prepared.zipped : undefined) ?? prepared.plain
   }
 

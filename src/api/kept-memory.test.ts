@@ -1,0 +1,74 @@
+/**
+ * What is kept of an answer, to be given again, does not hold all that the answer was made from once that is outdated.
+ */
+import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
+import { after, before, test } from 'node:test'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { HealthCheck, Node } from '#codec'
+import { DnsServer } from './dns/server.ts'
+import { serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { get, open } from './http/raw-client-fixture.ts'
+
+const oracle: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
+setFlagsFromString('--expose-gc')
+const collect: () => void = runInNewContext('gc')
+
+const NODES = 1_000
+const ROUNDS = 100
+/** Each round read half a megabyte. */
+const MAX_KEPT_BYTES = 10_000_000
+
+let federation: TwoDatacenters
+const change = (Node: string, Output: string) =>
+  federation.dc1.state.write((tx) => tx.putCheck(HealthCheck.of({ Node, CheckID: 'c', Status: 'passing', Output })))
+
+before(async () => {
+  federation = await twoDatacenters()
+  for (let n = 0; n < NODES; n++) {
+    await federation.dc1.state.write((tx) =>
+      tx.putNode(Node.of({ Node: `n${n}`, Address: `10.0.${n >> 8}.${n & 255}` })),
+    )
+    await change(`n${n}`, '')
+  }
+})
+after(() => federation.close())
+
+/** By how much the heap grows when a check changes before each question. */
+async function keptBy(ask: (round: number) => unknown): Promise<number> {
+  const used = () => {
+    collect()
+    return process.memoryUsage().heapUsed
+  }
+  await ask(ROUNDS)
+  const atFirst = used()
+  for (let round = 0; round < ROUNDS; round++) {
+    await change('n0', `${round}`)
+    await ask(round)
+  }
+  return used() - atFirst
+}
+
+test('names of many addresses, each from another version of the catalog, take little memory', async () => {
+  const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
+  const server = new DnsServer({ ...base, endpoints: federation.dc1.endpoints })
+  const question = (n: number) =>
+    oracle.encode({ id: 1, questions: [{ type: 'PTR', name: `${n}.0.0.10.in-addr.arpa` }] })
+  const kept = await keptBy((round) => server.respond(question(round), 'udp'))
+  await server.close()
+  assert.ok(kept < MAX_KEPT_BYTES, `${kept} bytes`)
+})
+
+test('so do short answers over HTTP to requests that differ in a header', async () => {
+  const served = await serveApi(federation.dc1.endpoints)
+  const { socket, ask } = await open(served.port)
+  const path = `/v1/internal/ui/nodes?filter=${encodeURIComponent('Node == n1')}`
+  const kept = await keptBy(async (round) =>
+    assert.match((await ask(get(path, `X-Request-Id: ${round}\r\n`))).body, /"n1"/),
+  )
+  socket.destroy()
+  await served.close()
+  assert.ok(kept < MAX_KEPT_BYTES, `${kept} bytes`)
+})
