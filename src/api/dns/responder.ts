@@ -189,6 +189,6 @@ function keyOf(message: Buffer, transport: Transport): string | undefined {
   const hasRecords = message.readUInt16BE(COUNTS_AT) !== 0
   // A bare OPT record ends in a length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined
-  const text = message.toString('latin1', 2)
-  return transport === 'udp' ? text : `tcp${text}`
+  // Both are named, or a packet that begins with the letters of the other would get its long answer.
+  return transport + message.toString('latin1', 2)
 }

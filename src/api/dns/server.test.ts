@@ -273,3 +273,11 @@ test('DnsServer opens its port where the system has no IPv6, or lets sockets sha
   assert.equal(oracle.decode(await send(query('web.service.consul', 'A'), opened.port)).rcode, 'NOERROR')
   await shared.close()
 })
+
+test('no packet gets the long answer that was kept for TCP', async () => {
+  const question = query('web.service.consul', 'SRV')
+  const long = await server.respond(question, 'tcp')
+  const answer = await send(Buffer.concat([question.subarray(0, 2), Buffer.from('tcp'), question.subarray(2)]))
+  assert.ok(long instanceof Buffer && long.length > 512)
+  assert.ok(answer.length <= 512, `${answer.length} bytes`)
+})
