@@ -110,6 +110,8 @@ export class HttpPorts {
     const secure = shown ? createTlsServer(shown, onRequest) : undefined
     const server = secure ?? createServer(limits, onRequest)
     server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS
+    // Left to node:http, it would be answered unseen, and the short way would be wrong about where the next request ends.
+    server.on('checkExpectation', (_, response) => void response.writeHead(417, { Connection: 'close' }).end())
     server.on('connection', onConnection)
     server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {
       this.#open.add(socket)

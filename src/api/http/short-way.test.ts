@@ -10,6 +10,7 @@ import { connect as connectTls } from 'node:tls'
 import { seededRandom } from '#base'
 import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
+import { eventually } from '../../../test/support/eventually.ts'
 import { type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { askInPieces, get, open, put } from './raw-client-fixture.ts'
 import type { HttpServerOptions } from './server.ts'
@@ -215,4 +216,29 @@ test('other threads may listen at each address of a port', async () => {
     server.sharedPorts.map(({ host }) => host),
     ['127.0.0.1', '127.0.0.2'],
   )
+})
+
+test('a body is not taken for a request after an expectation that cannot be met', async () => {
+  const { port } = await serve()
+  const inner = put('/v1/kv/inner', 'x')
+  const head = (length: number) => get('/v1/status/leader', `Content-Length: ${length}\r\n`)
+  const { socket } = await open(port)
+  socket.on('error', () => {}).write(get('/', 'Expect: other\r\n') + head(head(10).length))
+  const [answer] = await once(socket, 'data')
+  assert.match(String(answer), /^HTTP\/1.1 417 /)
+  socket.write(inner)
+  await new Promise((resolve) => socket.once('close', resolve))
+  assert.equal(federation.dc1.state.read((tx) => tx.kv.get('inner')).value, undefined)
+})
+
+test('no words of a caller make its answer that of others', async () => {
+  const { port } = await serve()
+  const { socket, ask } = await open(port)
+  await ask(put('/v1/catalog/register', JSON.stringify({ Node: 'placed', Address: '10.0.0.1' })))
+  const Coord = { Vec: Array(8).fill(0), Error: 1, Adjustment: 0, Height: 0.001 }
+  await ask(put('/v1/coordinate/update', JSON.stringify({ Node: 'placed', Coord })))
+  await eventually('it is stored', async () => assert.match((await ask(get('/v1/coordinate/nodes'))).body, /placed/))
+  await ask(get('/v1/coordinate/nodes?segment=%20pretty'))
+  assert.match((await ask(get('/v1/coordinate/nodes?pretty'))).body, /placed/)
+  socket.destroy()
 })

@@ -55,6 +55,8 @@ export class ShortWay {
     const connection = new Connection(this.#spread.time, onAnswered)
     socket.removeListener('data', toParser as (chunk: Buffer) => void)
     const turns = new Turns(socket, this.due, (chunk) => {
+      // node:http frees its parser with a connection that it ends, and knows nothing of bytes that wait here.
+      if (socket.destroyed) return
       const bytes = connection.isAtStart ? knownText(chunk) : ''
       const known = bytes === '' ? undefined : this.#requests.get(bytes)
       const leaves = connection.spreadAt < this.#spread.time && this.#leaves(connection)

@@ -42,7 +42,7 @@ function inSegment(request: PlanRequest) {
 function nodesHandler(context: RouteContext): Handler {
   return readRoute(context, {
     operation: coordinate.listNodes,
-    format: (request) => `coordinate nodes ${request.query.get('segment') ?? ''}`,
+    format: (request) => `coordinate nodes ${JSON.stringify(request.query.get('segment'))}`,
     args: ({ query }, target) =>
       DCSpecificRequest.of({ ...target, Source: QuerySource.of({ Segment: query.get('segment') ?? '' }) }),
     present: (reply, request) =>
@@ -53,7 +53,7 @@ function nodesHandler(context: RouteContext): Handler {
 function nodeHandler(context: RouteContext): Handler {
   return readRoute(context, {
     operation: coordinate.node,
-    format: (request) => `coordinate node ${request.query.get('segment') ?? ''}`,
+    format: (request) => `coordinate node ${JSON.stringify(request.query.get('segment'))}`,
     args: (request, target) => NodeSpecificRequest.of({ ...target, Node: nameOf(request, 'Missing node name') }),
     present: (reply, request) => {
       const found = (reply.Coordinates ?? []).filter(inSegment(request))
