@@ -11,6 +11,7 @@ import { messageOf } from '#base'
 import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
 import { UnknownMethodError } from '#net'
 import { stateError } from '#state'
+import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
 import { datacenterOf, namesTokenBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
 import { distancesFrom } from './catalog/distances.ts'
@@ -59,7 +60,10 @@ export class Endpoints {
   readonly #site: Site
   readonly #reads: ReadAnswers
   /** What all calls may use. */
-  readonly #shared: Omit<CallContext, 'state' | 'rights' | 'rightsNow' | 'remoteAddress' | 'signal' | 'ask'>
+  readonly #shared: Omit<
+    CallContext,
+    'state' | 'rights' | 'rightsNow' | 'remoteAddress' | 'signal' | 'ask' | 'readToken'
+  >
   /** What can be called by its name, and the services (the part before the dot) that these belong to. */
   readonly #operations: ReadonlyMap<string, AnyOperation>
   readonly #services: ReadonlySet<string>
@@ -76,7 +80,7 @@ export class Endpoints {
     this.#forwarder = new Forwarder(options.router, waits, options.metrics)
     this.#word = new PrimaryWord({
       ...options,
-      askRoots: () => this.#forwarder.askRoots(options.primaryDatacenter),
+      askRoots: (own) => this.#forwarder.askRoots(options.primaryDatacenter, own),
     })
     this.#tokens = new TokenResolver({
       ...options,
@@ -338,13 +342,14 @@ export class Endpoints {
     const send = () => this.#forward(operation, asked, datacenter, options)
     const { sourceOf, reply } = operation
     if (sourceOf === undefined || !namesTokenBySecret(args) || datacenterOf(args) === datacenter) return send()
-    const heard = await this.#word.heard(async () => {
+    const ask = async () => {
       const sent = send()
       // The primary may be asked again, and by then the caller has waited as long as it wanted to.
       asked = { ...args, MinQueryIndex: 0 }
       const bytes = await sent
       return { bytes, SourceRoots: sourceOf(decode(reply, bytes)) }
-    }, this.#tokens.wasGood(args.TokenID))
+    }
+    const heard = await this.#word.heard(ask, { wasGood: this.#tokens.wasGood(args.TokenID), own: false })
     if (heard === undefined) throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the one that was copied' })
     return heard.bytes
   }
@@ -413,7 +418,8 @@ export class Endpoints {
     const signal = () => options.signal
     const ask: CallContext['ask'] = (wire, args, to) =>
       this.#forwarder.ask(wire, this.#withForwardedToken(args), to, options.signal)
-    return { ...this.#shared, state, rights, rightsNow, remoteAddress, signal, ask }
+    const readToken: CallContext['readToken'] = (args) => this.call(tokenRead, args, options)
+    return { ...this.#shared, state, rights, rightsNow, remoteAddress, signal, ask, readToken }
   }
 
   /** Arguments with the token that another datacenter may see. */

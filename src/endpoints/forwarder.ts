@@ -77,12 +77,17 @@ export class Forwarder {
    * would know tokens that are revoked.
    *
    * @param wasGood - whether the token was good a moment ago. Then any server that still hears of changes may confirm it, so that
-   *   its bearer does not wait for a store that does not answer
+   *   its bearer does not wait for a store that does not answer; and the call is this server's own, so that no crowd of clients keeps
+   *   it from hearing that the token was revoked
    */
   async askAboutToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
     const ask = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {
       const asked = { Datacenter: datacenter, TokenID: secret, TokenIDType: 'secret', Expanded: true, ...how }
-      return this.ask(TOKEN_READ, ACLTokenGetRequest.of(asked), { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS })
+      return this.ask(TOKEN_READ, ACLTokenGetRequest.of(asked), {
+        datacenter,
+        timeoutMs: TOKEN_READ_TIMEOUT_MS,
+        own: wasGood,
+      })
     }
     if (wasGood) {
       const reply = await ask({ AllowStale: true }).catch((error: unknown) => {
@@ -98,8 +103,8 @@ export class Forwarder {
   }
 
   /** Asks a datacenter for its roots, by which a primary is known. */
-  askRoots(datacenter: string): Promise<IndexedCARoots> {
-    const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own: true }
+  askRoots(datacenter: string, own: boolean): Promise<IndexedCARoots> {
+    const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own }
     return this.ask(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)
   }
 

@@ -8,7 +8,16 @@
 
 import type { Reach } from '#acl'
 import type { Clock, Logger, Random } from '#base'
-import type { Kind, PrimaryRoots, QueryMeta, QueryOptions, QuerySource, Struct } from '#codec'
+import type {
+  ACLTokenGetRequest,
+  ACLTokenResponse,
+  Kind,
+  PrimaryRoots,
+  QueryMeta,
+  QueryOptions,
+  QuerySource,
+  Struct,
+} from '#codec'
 import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './grounds.ts'
@@ -142,6 +151,8 @@ export interface CallContext extends ReadContext {
   rightsNow(): Rights | Promise<Rights>
   /** Returns the rights of another token than the caller's. @throws HanseError ACL_NOT_FOUND */
   rightsOf(token: string): Rights | Promise<Rights>
+  /** Does `ACL.TokenRead` for the caller, wherever this datacenter's tokens are. */
+  readToken(args: ACLTokenGetRequest): Promise<ACLTokenResponse>
   /** Aborted when the caller is gone. Asked for where it is needed: to make one costs something. */
   signal(): AbortSignal | undefined
   /** Puts one question to another datacenter; a token that is good only here stays here. @throws HanseError REMOTE_ERROR and the router's errors */

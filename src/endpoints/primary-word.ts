@@ -16,11 +16,18 @@ export interface Sourced {
   readonly SourceRoots: PrimaryRoots | null
 }
 
+interface Asking {
+  /** Whether the token was good before: then it is none only where the primary that is copied says so. */
+  readonly wasGood: boolean
+  /** Whether the calls are this server's own, for which places are reserved: only what no client can have many of at a time. */
+  readonly own: boolean
+}
+
 export interface PrimaryWordOptions {
   readonly primaryDatacenter: string
   readonly state: Pick<State, 'read'>
   /** Asks the primary by what it is known. */
-  readonly askRoots: () => Promise<PrimaryRoots>
+  readonly askRoots: (own: boolean) => Promise<PrimaryRoots>
 }
 
 export class PrimaryWord {
@@ -30,34 +37,30 @@ export class PrimaryWord {
     this.#options = options
   }
 
-  /** Asks the primary whether it is the one that is copied. */
-  async counts(): Promise<boolean> {
-    return this.#isFollowed(await this.#options.askRoots())
-  }
-
   /**
    * Asks the primary about a token.
    *
-   * @param wasGood - whether the token was good before: then it is none only where the primary that is copied says so
    * @returns undefined where the answer does not count @throws what the question throws
    */
-  async heard<T extends Sourced>(ask: () => Promise<T>, wasGood: boolean): Promise<T | undefined> {
+  async heard<T extends Sourced>(ask: () => Promise<T>, { wasGood, own }: Asking): Promise<T | undefined> {
+    const counts = async () => this.#isFollowed(await this.#options.askRoots(own))
     try {
-      return await this.#answered(ask)
+      return await this.#answered(ask, counts)
     } catch (error) {
       if (!wasGood || !isNotFound(error)) throw error
-      if (!(await this.counts())) return undefined
+      if (!(await counts())) return undefined
       // It may have got its data back since it was asked.
-      return this.#answered(ask)
+      return this.#answered(ask, counts)
     }
   }
 
-  async #answered<T extends Sourced>(ask: () => Promise<T>): Promise<T | undefined> {
+  /** @param counts - asks the primary whether it is the one that is copied */
+  async #answered<T extends Sourced>(ask: () => Promise<T>, counts: () => Promise<boolean>): Promise<T | undefined> {
     const answer = await ask()
     if (answer.SourceRoots !== null) return this.#isFollowed(answer.SourceRoots) ? answer : undefined
-    if (!(await this.counts())) return undefined
+    if (!(await counts())) return undefined
     const between = await ask()
-    return (await this.counts()) ? between : undefined
+    return (await counts()) ? between : undefined
   }
 
   /** Whether it is noted already that the primary is another one, and that nobody has decided for it. */

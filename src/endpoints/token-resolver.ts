@@ -236,7 +236,7 @@ export class TokenResolver {
       const wasGood = this.wasGood(secret)
       // It is asked at once whose word it is, since the leader may not have noticed yet: services would be refused by a primary that
       // has lost its data, and its new operators let in.
-      const told = await word.heard(() => askPrimary(secret, wasGood), wasGood)
+      const told = await word.heard(() => askPrimary(secret, wasGood), { wasGood, own: wasGood })
       if (told === undefined) {
         const known = this.#extended(secret, local, forAWhile())
         if (known !== undefined) return known

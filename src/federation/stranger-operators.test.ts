@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, test } from 'node:test'
 import { GLOBAL_MANAGEMENT_ID } from '#acl'
 import {
   ACLPolicy,
+  ACLPolicyBatchGetRequest,
   ACLToken,
   ACLTokenGetRequest,
   ACLTokenResponse,
@@ -21,6 +22,7 @@ import { type AclPort, acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
 import type { Content } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
+import { authorityOf } from './authority-fixture.ts'
 import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
 
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
@@ -57,7 +59,8 @@ async function begin(access: Partial<AclPort>): Promise<void> {
   await seedAcls(dc2.state, dependencies, { primary: false, initialManagement: '' })
   await dc1.state.write((tx) => {
     tx.putDataSet(DataSet.of({ ID: 'first' }))
-    tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [CARoot.of({ ID: 'old' })] }))
+    tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf('old').root] }))
+    tx.putCaAuthority(authorityOf('old').authority)
     tx.putAclPolicy(ACLPolicy.of({ ID: POLICY, Name: 'p', Rules: 'key_prefix "" { policy = "read" }' }))
     put(tx, REPLICATION, MANAGEMENT)
     put(tx, OPERATOR, MANAGEMENT)
@@ -187,6 +190,34 @@ test('client agents are not told that a token has gone, or is good, by a primary
   await pair.dc1.state.write((tx) => void tx.deleteAclToken(OPERATOR))
   for (const token of [SERVICE, OPERATOR, STRANGER]) await assert.rejects(read(token), { code: 'TOKEN_NOT_CHECKED' })
   await assert.rejects(read(id(8)), { code: 'REMOTE_REFUSED' })
+})
+
+test('client agents learn the policies of a token that is not copied, from the primary that is', async () => {
+  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  const resolve = (Token: string) =>
+    pair.dc2.endpoints.call(
+      acl.policyResolve,
+      ACLPolicyBatchGetRequest.of({ Token, PolicyIDs: [POLICY], Datacenter: 'dc2' }),
+    )
+  assert.equal((await resolve(SERVICE)).Policies?.[0]?.Name, 'p')
+  assert.deepEqual((await resolve(OPERATOR)).Policies, [])
+  await assert.rejects(resolve(id(8)), /ACL not found/)
+  await loseData()
+  await assert.rejects(resolve(STRANGER), { code: 'TOKEN_NOT_CHECKED' })
+})
+
+test('of questions about tokens, only those about known ones take the places of the server itself', async () => {
+  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  const { endpoints, sent } = pair.dc2
+  const isOwn = async (ask: () => unknown) => {
+    const before = sent.length
+    await ask()
+    return sent.slice(before).flatMap(({ method, own }) => (method === 'ACL.TokenRead' ? [own === true] : []))
+  }
+  assert.deepEqual(await isOwn(() => rightsOf(SERVICE)), [true])
+  assert.deepEqual(await isOwn(() => isNobody(id(8))), [false])
+  const read = ACLTokenGetRequest.of({ TokenID: SERVICE, TokenIDType: 'secret' })
+  assert.deepEqual(await isOwn(() => endpoints.call(acl.tokenRead, read)), [false])
 })
 
 test('who waits for a change of a token waits once, though a primary that does not say whose answer it is is asked twice', async () => {

@@ -2,7 +2,7 @@
  * Connections to other servers for RPC calls: yamux sessions, their idle streams used again.
  *
  * A target has one connection, and a further one when that carries as many calls as it should. The last one that it may have
- * is for this server's own calls: whatever clients ask for, pings, tokens and replication get through.
+ * is for this server's own calls: whatever clients ask for, pings, known tokens and replication get through.
  *
  * Bounded everywhere: connections, calls and idle streams per connection, the time to dial, the time for a call. At the limit
  * of connections the idle one that was used longest ago gives way. A call that is given up resets its stream. A dead or departing

@@ -8,6 +8,7 @@ import {
   ACLAuthorizationResponse,
   type ACLPolicy,
   type ACLRole,
+  ACLTokenGetRequest,
   type KeptCopies,
 } from '#codec'
 import type { ReadTx } from '#state'
@@ -117,15 +118,20 @@ interface OwnAnswer<T> {
   readonly KnownLeader: true
 }
 
-/** The policies and roles of a token, for its bearer. @throws HanseError ACL_NOT_FOUND */
-export function linkedTo(
-  { state, clock }: CallContext,
+/** The policies and roles of a token, for its bearer. @throws HanseError ACL_NOT_FOUND; what the primary refuses with */
+export async function linkedTo(
+  { state, clock, acl, datacenter, primaryDatacenter, readToken }: CallContext,
   secret: string,
-): OwnAnswer<{ readonly policies: readonly ACLPolicy[]; readonly roles: readonly ACLRole[] }> {
+): Promise<OwnAnswer<{ readonly policies: readonly ACLPolicy[]; readonly roles: readonly ACLRole[] }>> {
   const { value, index } = state.read((tx) => {
     const token = tx.aclTokens.bySecret(secret)
     return token === undefined || isExpired(token, clock.wallMs()) ? undefined : linked(tx, token)
   })
-  if (value === undefined) throw aclError('ACL_NOT_FOUND', { subject: '' })
-  return { value, Index: Math.max(1, index), KnownLeader: true }
+  const meta = { Index: Math.max(1, index), KnownLeader: true } as const
+  if (value !== undefined) return { value, ...meta }
+  if (datacenter === primaryDatacenter || !acl.enabled || acl.replicatesTokens) {
+    throw aclError('ACL_NOT_FOUND', { subject: '' })
+  }
+  const told = await readToken(ACLTokenGetRequest.of({ TokenID: secret, TokenIDType: 'secret', Expanded: true }))
+  return { value: { policies: told.ExpandedPolicies ?? [], roles: told.ExpandedRoles ?? [] }, ...meta }
 }

@@ -68,7 +68,7 @@ export const policyResolve = callOperation({
   scope: 'datacenter',
   anyone: 'a token may read the policies that it links to, and no others',
   async run(context, { PolicyIDs, Token }) {
-    const { value, ...meta } = linkedTo(context, Token)
+    const { value, ...meta } = await linkedTo(context, Token)
     return ACLPolicyBatchResponse.of({ ...meta, Policies: value.policies.filter(({ ID }) => PolicyIDs?.includes(ID)) })
   },
 })

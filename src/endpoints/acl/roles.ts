@@ -76,7 +76,7 @@ export const roleResolve = callOperation({
   scope: 'datacenter',
   anyone: 'a token may read the roles that it links to, and no others',
   async run(context, { RoleIDs, Token }) {
-    const { value, ...meta } = linkedTo(context, Token)
+    const { value, ...meta } = await linkedTo(context, Token)
     return ACLRoleListResponse.of({ ...meta, Roles: value.roles.filter(({ ID }) => RoleIDs?.includes(ID)) })
   },
 })
