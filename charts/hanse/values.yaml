@@ -6,7 +6,7 @@
 fullnameOverride: null
 
 global:
-  # Prefix of the names of all objects. Empty: the name of the release, followed by "-consul". (type: string)
+  # Prefix of the names of all objects, which cannot change later. Empty: the name of the release, followed by "-consul". (type: string)
   name: null
   # Name of this cluster's datacenter. Each datacenter of a federation has a name of its own, which cannot change later.
   datacenter: dc1

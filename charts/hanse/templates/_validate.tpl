@@ -243,11 +243,22 @@ them, and the primary also where only the settings of the servers name it. Every
 {{- define "hanse.refusedChanges" -}}
 {{- $refuse := list -}}
 {{- $name := include "hanse.name" . -}}
+{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) -}}
+{{- /* Under another name only their labels tell which servers are this release's. */ -}}
+{{- if and .Release.IsUpgrade (not $servers) -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+{{- $labels := default dict .metadata.labels -}}
+{{- if and (eq (get $labels "app") "consul") (eq (get $labels "release") $.Release.Name) (eq (get $labels "component") "server") -}}
+{{- $before := trimSuffix "-server" .metadata.name -}}
+{{- $refuse = append $refuse (printf "global.name, or fullnameOverride, is %q here and cannot become %q: the servers would be replaced by others without their data. Set global.name to %q" $before $name $before) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-controller-config" $name) -}}
 {{- $datacenter := (index .data "controller.json" | fromJson).datacenter -}}
 {{- if ne $datacenter $.Values.global.datacenter -}}{{- $refuse = append $refuse (printf "global.datacenter is %q here and cannot become %q: data, certificates and other datacenters have that name; install another release" $datacenter $.Values.global.datacenter) -}}{{- end -}}
 {{- end -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) -}}
+{{- with $servers -}}
 {{- $before := int .spec.replicas -}}{{- $after := int $.Values.server.replicas -}}
 {{- if lt (mul 2 $after) $before -}}{{- $refuse = append $refuse (printf "server.replicas cannot go from %d to %d at once: the servers that are left would be too few to decide. From 7 go to 5, then to 3. To have one server, save the data (consul snapshot save), install anew, and restore it" $before $after) -}}{{- end -}}
 {{- $storage := (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}

@@ -1,0 +1,74 @@
+/**
+ * The chart as Helm renders it, without a cluster. Helm is `helm` of PATH, or what HANSE_HELM names.
+ */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after } from 'node:test'
+import { promisify } from 'node:util'
+import { parseAllDocuments } from 'yaml'
+
+export const CHART = new URL('../../charts/hanse/', import.meta.url)
+
+export interface Rendered {
+  readonly kind: string
+  readonly metadata: { readonly name: string }
+  readonly data?: Readonly<Record<string, string>>
+}
+
+const folder = mkdtempSync(join(tmpdir(), 'hanse-chart-'))
+after(() => rmSync(folder, { recursive: true }))
+
+// "helm template" leaves the notes out, so this copy has them in an object.
+const chart = join(folder, 'hanse')
+cpSync(CHART, chart, { recursive: true })
+writeFileSync(
+  join(chart, 'templates/notes.yaml'),
+  `{{- define "notes" }}${readFileSync(new URL('templates/NOTES.txt', CHART), 'utf8')}{{ end }}
+{{ dict "kind" "Notes" "metadata" (dict "name" "notes") "data" (dict "text" (include "notes" .)) | toYaml }}`,
+)
+
+/** What the release "consul" has with these values. @throws with what the chart refuses */
+export async function render(values: object, flags: readonly string[] = []): Promise<readonly Rendered[]> {
+  const args = ['template', 'consul', chart, '--namespace=mesh', '--values=-', ...flags]
+  const env = { PATH: process.env.PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') }
+  const running = promisify(execFile)(process.env.HANSE_HELM ?? 'helm', args, { env, timeout: 60_000 })
+  running.child.stdin?.end(JSON.stringify(values))
+  return parseAllDocuments((await running).stdout).flatMap((document) => document.toJS() ?? [])
+}
+
+/** The lines in which Helm names values without effect. */
+export async function withoutEffect(values: object): Promise<readonly string[]> {
+  const text = (await render(values)).find(({ kind }) => kind === 'Notes')?.data?.['text']
+  assert.ok(text)
+  return [...text.matchAll(/^ {2}- (.*)$/gm)].map(([, line = '']) => line)
+}
+
+/** Renders an upgrade against a stand-in for the API of Kubernetes, in whose namespace these StatefulSets are. */
+export async function renderUpgrade(values: object, sets: readonly Rendered[]): Promise<readonly Rendered[]> {
+  const resource = (name: string, kind: string) => ({ resources: [{ name, kind, namespaced: true }] })
+  const path = '/apis/apps/v1/namespaces/mesh/statefulsets'
+  const answers: Readonly<Record<string, object>> = {
+    '/api/v1': resource('configmaps', 'ConfigMap'),
+    '/apis/apps/v1': resource('statefulsets', 'StatefulSet'),
+    [path]: { apiVersion: 'apps/v1', kind: 'StatefulSetList', items: sets },
+    ...Object.fromEntries(sets.map((set) => [`${path}/${set.metadata.name}`, set])),
+  }
+  const server = createServer((request, response) => {
+    const answer = answers[request.url?.split('?')[0] ?? '']
+    response.writeHead(answer ? 200 : 404, { 'content-type': 'application/json' })
+    response.end(JSON.stringify(answer ?? { apiVersion: 'v1', kind: 'Status', reason: 'NotFound', code: 404 }))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  try {
+    const { port } = server.address() as AddressInfo
+    return await render(values, ['--is-upgrade', '--dry-run=server', `--kube-apiserver=http://127.0.0.1:${port}`])
+  } finally {
+    server.close()
+  }
+}
