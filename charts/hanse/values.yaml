@@ -277,7 +277,7 @@ connectInject:
   # What becomes of pods while no injector answers: Fail or Ignore.
   failurePolicy: Fail
   # Which ServiceAccounts may log in as the service of their name, in whatever namespace they are. None does as "consul" or
-  # as a gateway.
+  # as a gateway. "" lets all others; null is the default.
   aclBindingRuleSelector: serviceaccount.name!=default
   transparentProxy:
     # Take up all outgoing connections of a pod.

@@ -30,3 +30,36 @@ test('StatefulSets of others do not keep an upgrade from making servers that are
     set('second-server', { app: 'consul', release: 'second', component: 'server' }),
   ])
 })
+
+type Tree = Readonly<Record<string, unknown>>
+
+/** Values that have this in the place of each boolean that the chart knows. */
+function booleansAs(empty: unknown, known: Tree): Tree {
+  const entries = Object.entries(known).flatMap(([key, takes]) => {
+    if (takes === 'boolean') return [[key, empty]]
+    return typeof takes === 'object' && !Array.isArray(takes) && key !== '*'
+      ? [[key, booleansAs(empty, takes as Tree)]]
+      : []
+  })
+  return Object.fromEntries(entries)
+}
+
+test('every boolean that is null or "" has its default', async () => {
+  const known: Tree = parse(readFileSync(new URL('known-values.json', CHART), 'utf8'))
+  // Most booleans count only where one of these is on.
+  const features = ['--set=global.tls.enabled=true,meshGateway.enabled=true,connectInject.enabled=true']
+  for (const flags of [[], features]) {
+    const expected = await render({}, flags)
+    for (const empty of [null, '']) assert.deepEqual(await render(booleansAs(empty, known), flags), expected)
+  }
+  assert.deepEqual(await render({ server: { enabled: null } }), await render({}))
+})
+
+test('the selector of who may log in has its default when it is null, and is empty when it says so', async () => {
+  const selector = async (connectInject: object) => {
+    const settings = (await render({ connectInject })).find(({ data }) => data?.['controller.json'])
+    return JSON.parse(settings?.data?.['controller.json'] ?? '').acls.bindingRuleSelector
+  }
+  assert.equal(await selector({ aclBindingRuleSelector: null }), await selector({}))
+  assert.equal(await selector({ aclBindingRuleSelector: '' }), '')
+})

@@ -26,8 +26,9 @@ Consul's chart takes whatever it does not know, and so do we, but for what looks
 */}}
 {{- define "hanse.lookAtKeys" -}}
 {{- $values := .values -}}{{- $known := .known -}}{{- $consul := .consul -}}{{- $path := .path -}}{{- $found := .found -}}{{- $isPart := .isPart -}}
-{{- /* YAML says so of a section whose lines were all commented out, and Helm then takes the defaults away. */ -}}
 {{- range $key, $below := $known -}}
+{{- if not $isPart -}}{{- include "hanse.takeDefault" (dict "values" $values "key" $key "takes" $below "name" (printf "%s%s" $path $key)) -}}{{- end -}}
+{{- /* YAML says so of a section whose lines were all commented out, and Helm then takes the defaults away. */ -}}
 {{- if and (kindIs "map" $below) (ne $key "*") (not (kindIs "map" (get $values $key))) (or (hasKey $values $key) (not $isPart)) -}}
 {{- $_ := set $found "refused" (append $found.refused (printf "Value \"%s%s\" is empty: leave its line out as well, to have the defaults" $path $key)) -}}
 {{- end -}}
@@ -55,6 +56,27 @@ Consul's chart takes whatever it does not know, and so do we, but for what looks
 {{- $_ := set $found "unread" (append $found.unread (printf "%s%s" $path $key)) -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+Gives its default to a value that was left empty, so that a forgotten word turns no protection off and opens nothing. Helm takes a key
+that is null away together with its default, and lets no template read values.yaml: so the defaults other than false are here once more.
+ui.enabled and dns.enabled stay off when they are null, because their default would open something.
+*/}}
+{{- define "hanse.takeDefault" -}}
+{{- $value := get .values .key -}}
+{{- $isNull := or (not (hasKey .values .key)) (kindIs "invalid" $value) -}}
+{{- if eq (toString .takes) "boolean" -}}
+{{- if or $isNull (eq (toString $value | trim) "") -}}
+{{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "server.disruptionBudget.enabled" "controller.enabled"
+      "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
+      "ui.service.enabled" -}}
+{{- $_ := set .values .key (has .name $on) -}}
+{{- end -}}
+{{- else if $isNull -}}
+{{- $defaults := dict "server.enabled" "-" "connectInject.aclBindingRuleSelector" "serviceaccount.name!=default" -}}
+{{- if hasKey $defaults .name -}}{{- $_ := set .values .key (get $defaults .name) -}}{{- end -}}
 {{- end -}}
 {{- end -}}
 
