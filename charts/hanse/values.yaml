@@ -119,7 +119,7 @@ server:
   enabled: "-"
   # How many servers: one keeps its data in SQLite, three or five have a member of etcd each.
   replicas: 3
-  # How many servers found the datacenter together. Empty: as many as there are. (type: integer)
+  # How many servers found the datacenter together; 1 is for a single server. Empty: as many as there are. (type: integer)
   bootstrapExpect: null
   # Size of each server's volume.
   storage: 10Gi

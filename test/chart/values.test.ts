@@ -63,3 +63,18 @@ test('the selector of who may log in has its default when it is null, and is emp
   assert.equal(await selector({ aclBindingRuleSelector: null }), await selector({}))
   assert.equal(await selector({ aclBindingRuleSelector: '' }), '')
 })
+
+test('several servers that would each begin alone are refused, and no others', async () => {
+  const values = { server: { bootstrapExpect: 1 } }
+  const said = /server\.bootstrapExpect is 1 and server\.replicas is 3: .* Leave server\.bootstrapExpect out/
+  const running = async (replicas: number): Promise<readonly Rendered[]> =>
+    (await serversOf({ server: { replicas } })).map((set) => ({ ...set, status: { readyReplicas: replicas } }))
+  await assert.rejects(render(values), said)
+  await assert.rejects(renderUpgrade(values, await running(1)), said)
+  await renderUpgrade(values, await running(3))
+  await render({ server: { bootstrapExpect: 1, replicas: 1 } })
+  await render({ server: { bootstrapExpect: 2 } })
+  await render({
+    server: { bootstrapExpect: 1, extraConfig: { store: { etcd: { endpoints: ['http://etcd:2379'] } } } },
+  })
+})

@@ -244,6 +244,13 @@ them, and the primary also where only the settings of the servers name it. Every
 {{- if not (has $gateway.wanAddress.source (list "Service" "NodeIP" "NodeName" "Static")) -}}{{- $refuse = append $refuse (printf "meshGateway.wanAddress.source is %q: it must be Service, NodeIP, NodeName or Static" $gateway.wanAddress.source) -}}{{- end -}}
 {{- $replicas := int .Values.server.replicas -}}
 {{- if or (lt $replicas 1) (gt $replicas 7) (and (gt $replicas 1) (eq (mod $replicas 2) 0)) -}}{{- $refuse = append $refuse (printf "server.replicas is %d: it must be 1, 3, 5 or 7, because more than half of the servers decide" $replicas) -}}{{- end -}}
+{{- /* The number counts for new data only, so servers that run together go on; and settings may give them an etcd to share. */ -}}
+{{- if and (gt $replicas 1) (eq (int .Values.server.bootstrapExpect) 1) -}}
+{{- $extra := include "hanse.extraConfig" . | fromJson -}}
+{{- $sharesEtcd := or (dig "store" "etcd" "endpoints" list $extra) (eq (dig "store" "engine" "" $extra | toString) "etcd") -}}
+{{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" (include "hanse.name" .)) | dig "status" "readyReplicas" 0 | int -}}
+{{- if not (or $sharesEtcd (gt $ready 1)) -}}{{- $refuse = append $refuse (printf "server.bootstrapExpect is 1 and server.replicas is %d: each server would begin a datacenter of its own, and all but one would stop. Leave server.bootstrapExpect out, also where one server becomes several" $replicas) -}}{{- end -}}
+{{- end -}}
 {{- if not (regexMatch "^[a-z0-9]([a-z0-9_-]*[a-z0-9])?$" $global.datacenter) -}}{{- $refuse = append $refuse (printf "global.datacenter is %q: it must be small letters, digits, - and _" $global.datacenter) -}}{{- end -}}
 {{- range $key, $level := dict "global.logLevel" $global.logLevel "controller.logLevel" .Values.controller.logLevel -}}
 {{- if not (has (lower (default "" $level)) (list "" "trace" "debug" "info" "warn" "warning" "err" "error")) -}}{{- $refuse = append $refuse (printf "%s is %q: it must be trace, debug, info, warn or error" $key $level) -}}{{- end -}}
