@@ -139,7 +139,7 @@ server:
     enabled: true
     # How many may be away. Empty: less than half. (type: integer)
     maxUnavailable: null
-  # Settings for the servers, as JSON or HCL; see docs/configuration.md.
+  # Settings for the servers, as JSON; see docs/configuration.md. Those that the chart makes itself win, and Helm names what lost.
   extraConfig: |
     {}
   # Volumes for the servers: `type` (secret or configMap), `name`, `items` (`key`, `path`), and `load: true` to read the

@@ -78,3 +78,31 @@ test('several servers that would each begin alone are refused, and no others', a
     server: { bootstrapExpect: 1, extraConfig: { store: { etcd: { endpoints: ['http://etcd:2379'] } } } },
   })
 })
+
+test('settings of server.extraConfig that lose are named with what sets them, and no others', async () => {
+  const global = { tls: { enabled: true }, acls: { manageSystemACLs: true }, gossipEncryption: { autoGenerate: true } }
+  const lost = {
+    data_dir: '/data',
+    encrypt: 'secret',
+    log_level: 'debug',
+    ui_config: { enabled: false },
+    verify_outgoing: false,
+  }
+  const taken = { acl: { default_policy: 'allow' }, datacenter: 'DC1', recursors: ['192.0.2.1'] }
+  const settings = { ...lost, ...taken, ports: { dns: -1, https: 8501, serf_wan: 8402 } }
+  for (const extraConfig of [settings, JSON.stringify(settings)]) {
+    assert.deepEqual(await withoutEffect({ global, server: { extraConfig } }), [
+      'data_dir in server.extraConfig: the chart sets it',
+      'encrypt in server.extraConfig: global.gossipEncryption sets it',
+      'log_level in server.extraConfig: global.logLevel sets it',
+      'ports.dns in server.extraConfig: the chart sets it',
+      'ui_config.enabled in server.extraConfig: ui.enabled sets it',
+      'verify_outgoing in server.extraConfig: global.tls.enabled sets it',
+    ])
+  }
+  assert.deepEqual(await withoutEffect({ server: { extraConfig: { encrypt: 'secret', verify_outgoing: false } } }), [])
+  // What is no JSON is for the servers to refuse, which say where the fault is.
+  for (const extraConfig of ['log_level = "debug"', '', 'null', '[]']) {
+    assert.deepEqual(await withoutEffect({ server: { extraConfig } }), [])
+  }
+})
