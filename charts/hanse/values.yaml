@@ -72,7 +72,7 @@ global:
     autoGenerate: false
     # Name of a Secret that has a key already; in a secondary that of the federation secret.
     secretName: ""
-    # Key in it.
+    # Key in it. Without secretName it has no effect.
     secretKey: ""
 
   acls:

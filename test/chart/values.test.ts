@@ -106,3 +106,10 @@ test('settings of server.extraConfig that lose are named with what sets them, an
     assert.deepEqual(await withoutEffect({ server: { extraConfig } }), [])
   }
 })
+
+test('the key of a gossip Secret that has no name is said to have no effect', async () => {
+  const said = async (gossipEncryption: object) => String(await withoutEffect({ global: { gossipEncryption } }))
+  assert.match(await said({ secretKey: 'key' }), /^global\.gossipEncryption\.secretKey: .* does not encrypt gossip$/)
+  assert.match(await said({ secretKey: 'key', autoGenerate: true }), /autoGenerate makes the key$/)
+  assert.equal(await said({ secretKey: 'key', secretName: 'gossip' }), '')
+})
