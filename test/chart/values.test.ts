@@ -113,3 +113,8 @@ test('the key of a gossip Secret that has no name is said to have no effect', as
   assert.match(await said({ secretKey: 'key', autoGenerate: true }), /autoGenerate makes the key$/)
   assert.equal(await said({ secretKey: 'key', secretName: 'gossip' }), '')
 })
+
+test("a gateway's Envoy in the network of its node claims no socket for hot restarts", async () => {
+  const objects = await render({ meshGateway: { enabled: true, hostNetwork: true } })
+  assert.match(JSON.stringify(objects), /"command":\["envoy",[^\]]*"--disable-hot-restart"/)
+})

@@ -195,7 +195,8 @@ pods have in common with those of mesh gateways.
   imagePullPolicy: {{ $root.Values.global.imagePullPolicy | default "IfNotPresent" }}
   securityContext:
     {{- include "hanse.containerSecurity" $root | nindent 4 }}
-  command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning]
+  # With hot restart it would claim a socket that, in the network of a node, another Envoy may have.
+  command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning, --disable-hot-restart]
   volumeMounts:
     - { name: tmp, mountPath: /tmp }
     - { name: bootstrap, mountPath: /consul/{{ $component }}, readOnly: true }
