@@ -331,3 +331,8 @@ export function rootsAnswer(
 export function rotatedOut(row: CARoot, at: string): CARoot {
   return row.Active ? CARootSchema.of({ ...row, Active: false, RotatedOutAt: at }) : row
 }
+
+/** A text that is the same for equal records. Serial numbers of roots that others have made are too large for JSON's numbers. */
+export function comparable(records: StoredCA | StoredCA['roots']): string {
+  return JSON.stringify(records, (_, value) => (typeof value === 'bigint' ? String(value) : value))
+}

@@ -3,10 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
+import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { type TestContext, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { createCertificateRequest, IndexedCARoots } from '#codec'
+import { createCertificateAuthority, createCertificateRequest, IndexedCARoots } from '#codec'
 import { State } from '#state'
 import { type Content, type Engine, openMemory, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
@@ -181,4 +182,24 @@ test('lead() gives a new federation the trust domain that its configuration name
     assert.equal(state.read((tx) => tx.caRoots()).value?.ClusterID, '11111111-2222-3333-4444-555555555555')
     driver.stop()
   }
+})
+
+test('a root that was made elsewhere, with a long serial number, signs in the primary and is trusted in a secondary', async (context) => {
+  const [leader, follower] = await servers(context, 2)
+  await leader.driver.lead()
+  const { certPem, keyPem } = createCertificateAuthority()
+  await leader.driver.configure(configured({ PrivateKey: keyPem, RootCert: certPem }))
+  const active = leader.roots().find(({ Active }) => Active)
+  assert.equal(typeof active?.SerialNumber, 'bigint')
+  await follower.state.consistent()
+  assert.ok(await follower.driver.sign(follower.csr('web')))
+
+  const TrustDomain = trustDomainOf(leader.driver.ca.clusterId)
+  const roots = IndexedCARoots.of({ ActiveRootID: active?.ID ?? '', TrustDomain, Roots: leader.roots(), Index: 1 })
+  const [secondary] = await servers(context, 2, 'dc2', {
+    roots: (minIndex, signal) => (minIndex === 0 ? Promise.resolve(roots) : once(signal, 'abort').then(() => roots)),
+    signIntermediate: (csr) => leader.driver.signIntermediate(csr),
+  })
+  await secondary.driver.lead()
+  await eventually('the secondary signs', () => secondary.driver.sign(secondary.csr('api')))
 })

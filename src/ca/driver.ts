@@ -23,8 +23,8 @@ import {
 } from '#base'
 import { CAConfiguration, type IndexedCARoots, type IssuedCert } from '#codec'
 import { netError } from '#net'
-import { type ReadTx, type State, StoredAuthority, StoredRoots, type Watch } from '#state'
-import { type AuthorityDatacenter, type CAEffect, recordOf, type StoredCA } from './authority.ts'
+import { hasRootKey, type ReadTx, type State, StoredAuthority, StoredRoots, type Watch } from '#state'
+import { type AuthorityDatacenter, type CAEffect, comparable, recordOf, type StoredCA } from './authority.ts'
 import type { KeyShape } from './configuration.ts'
 import { caError } from './errors.ts'
 import {
@@ -107,7 +107,7 @@ function storedIn(tx: ReadTx): StoredCA | undefined {
 }
 
 function textOf(stored: StoredCA | undefined): string {
-  return stored === undefined ? NOTHING_STORED : JSON.stringify(stored)
+  return stored === undefined ? NOTHING_STORED : comparable(stored)
 }
 
 /** The certificate authority of this server, as the rest of Hanse uses it. */
@@ -353,21 +353,26 @@ export class CADriver {
   /** @throws OVERTAKEN when the records are no longer those that the step was made from */
   async #save({ clusterId, configuration, roots, authority, nextSerial, pruneAtMs }: StoredCA): Promise<void> {
     const { state } = this.#dependencies
+    const signer = StoredAuthority.of({
+      RootID: authority?.rootId ?? '',
+      CertPEM: authority?.certPem ?? '',
+      KeyPEM: authority?.keyPem ?? '',
+      Chain: authority?.chain ?? [],
+      NextSerial: nextSerial,
+      PruneAtMs: pruneAtMs,
+    })
+    const trusted = StoredRoots.of({
+      ClusterID: clusterId,
+      Configuration: CAConfiguration.of(configuration),
+      Roots: roots,
+    })
     const { value: text } = await state.write((tx) => {
       if (textOf(storedIn(tx)) !== this.#known.text) throw OVERTAKEN
-      tx.putCaAuthority(
-        StoredAuthority.of({
-          RootID: authority?.rootId ?? '',
-          CertPEM: authority?.certPem ?? '',
-          KeyPEM: authority?.keyPem ?? '',
-          Chain: authority?.chain ?? [],
-          NextSerial: nextSerial,
-          PruneAtMs: pruneAtMs,
-        }),
-      )
-      tx.putCaRoots(
-        StoredRoots.of({ ClusterID: clusterId, Configuration: CAConfiguration.of(configuration), Roots: roots }),
-      )
+      tx.putCaAuthority(signer)
+      tx.putCaRoots(trusted)
+      // Roots of one snapshot may be stored again after another one: as in a restore, they pass for no earlier data without their key.
+      const dataSet = tx.dataSet()
+      if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
       return textOf(storedIn(tx))
     })
     this.#known = { text, watch: undefined }

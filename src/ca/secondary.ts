@@ -18,6 +18,7 @@ import {
   type AuthorityDatacenter,
   type CACore,
   type CAEffect,
+  comparable,
   type Moment,
   newCore,
   replyError,
@@ -185,7 +186,7 @@ function rootsCame(state: SecondaryCA, roots: RootsAnswer, moment: Moment): Step
 }
 
 function changed(before: CACore, after: CACore): boolean {
-  return before.clusterId !== after.clusterId || JSON.stringify(before.roots) !== JSON.stringify(after.roots)
+  return before.clusterId !== after.clusterId || comparable(before.roots) !== comparable(after.roots)
 }
 
 function also<S>(effects: readonly CAEffect[], step: Step<S>): Step<S> {

@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
 import { ManualClock } from '#base'
-import { DataSet, FollowedPrimary, FollowPrimaryRequest, ServiceDefaults } from '#codec'
+import { CADriver } from '#ca'
+import { CAConfiguration, DataSet, FollowedPrimary, FollowPrimaryRequest, ServiceDefaults } from '#codec'
 import { configEntry, federationState, followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import type { Content } from '#store'
@@ -14,6 +15,7 @@ import { authorityOf } from './authority-fixture.ts'
 import { type CopyingPair, copiesInto, copyingPair, dependencies } from './replication/copies-fixture.ts'
 
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
+const Configuration = CAConfiguration.of({ Provider: 'consul' })
 
 let both: CopyingPair['both']
 let dc1: CopyingPair['dc1']
@@ -229,6 +231,44 @@ test('once it has got a snapshot that does not say where its data began, a prima
   await begin('third', 'old')
   await isRefused()
   assert.deepEqual(held(), ['since', 'web'])
+})
+
+test('nor do they when one snapshot brings them, and the next one the origin', async (context) => {
+  await begin('first', 'old')
+  await identity.confirm(dc2.endpoints, new AbortController().signal)
+  await trust('old')
+  await dc1.state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Configuration, Roots: [authorityOf('old').root] }))
+    tx.putCaAuthority(authorityOf('other').authority)
+  })
+  const withRoots = await dump()
+  await begin('second', 'new')
+  await restore(withRoots)
+  const driver = new CADriver({ datacenter: 'dc1', domain: 'consul' }, { ...dependencies, state: dc1.state })
+  context.after(() => driver.stop())
+  await driver.start()
+  await driver.lead()
+  await restore(withRoots)
+  await eventually('they are taken up', () =>
+    assert.deepEqual(
+      driver.ca.roots.map(({ ID }) => ID),
+      [authorityOf('old').root.ID],
+    ),
+  )
+  await restore({ ...withRoots, records: withRoots.records.filter(({ key }) => !key.startsWith('connect-ca-')) })
+  await eventually('they are stored again', () => assert.ok(dc1.state.read((tx) => tx.caRoots()).value))
+  await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
+})
+
+test('a restored primary without an authority is followed, whatever roots the secondary has made itself', async () => {
+  await trust('own')
+  await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: 'first' })))
+  await identity.confirm(dc2.endpoints, new AbortController().signal)
+  const snapshot = await dump()
+  await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: 'second' })))
+  await restore(snapshot)
+  await identity.confirm(dc2.endpoints, new AbortController().signal)
+  assert.equal(followed()?.DataSet, 'second')
 })
 
 test('a primary that was restored with a root that is not known here is followed once somebody has decided', async () => {

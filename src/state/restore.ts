@@ -117,7 +117,7 @@ const rootsIn = ({ value }: Content): StoredRoots => decodeRecord(StoredRoots, c
  * Whether a dump has the key of the root in force, as that of a primary has. Everybody may read roots: with them alone, a dump
  * could be made to pass for that of another datacenter, and its secondaries would follow.
  */
-function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | undefined): boolean {
+export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | undefined): boolean {
   const [root, another] = Roots?.filter(({ Active }) => Active) ?? []
   if (root === undefined || another !== undefined || !authority?.KeyPEM) return false
   try {

@@ -57,8 +57,9 @@ export function isCopiedPrimary(tx: ReadTx, known: FollowedPrimary, roots: Prima
   if (known.ClusterID !== '' && known.ClusterID !== clusterIdOf(roots)) return false
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
-  // Right after a decision, the origin is all that is noted.
-  if (known.DataOrigin === '' || isKnown(DataSet) || (known.DataSet === '' && isKnown(DataOrigin))) return true
+  if (known.DataOrigin === '' || isKnown(DataSet)) return true
+  // The origin is all that is known right after a decision, and of a primary without an authority.
+  if ((known.DataSet === '' || known.ClusterID === '') && isKnown(DataOrigin)) return true
   const isUntold = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
   if (!isUntold && !isKnown(DataOrigin)) return false
   // A snapshot was restored into a new data set. Its origin is no secret, and earlier releases do not say any: so the root in force
