@@ -305,3 +305,18 @@ test('nothing is kept in a primary that has replaced the offered one unnoticed',
   await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_CHANGED' })
   assert.equal(pair.dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value, undefined)
 })
+
+test('tokens are not linked to a weak copy that an attempt has got before it was repaired', async () => {
+  await keepAllButOne()
+  const { dc1, dc2 } = pair
+  const copy = dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value ?? assert.fail()
+  await dc1.state.write((tx) => tx.putAclPolicy({ ...copy, Rules: '' }))
+  const write = dc2.state.write.bind(dc2.state)
+  const hasCopies = () => dc2.state.read((tx) => tx.aclRoles.all().length > 1).value
+  dc2.state.write = (...args) => (hasCopies() ? Promise.reject(new Error('the store is away')) : write(...args))
+  await assert.rejects(follow(), /the store is away/)
+  dc2.state.write = write
+  await dc1.state.write((tx) => tx.putAclPolicy(copy))
+  await follow()
+  for (const secret of secrets) assert.equal((await dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
+})

@@ -18,6 +18,8 @@ import type { InPrimary } from './lost-denials.ts'
 /** Tokens that one transaction links anew; their descriptions may be long. */
 const TOKENS_PER_COMMIT = 8
 
+const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
+
 /**
  * Gets the copies, as they are by now. They are here before what they replace is deleted, so no token misses a denial meanwhile.
  *
@@ -52,7 +54,6 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
   const { state, acl } = context
   const ask = asking(context, Token)
   const anew = { CreateIndex: 0, ModifyIndex: 0 }
-  const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
   // Logins go on making tokens meanwhile, which may link to anything.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
@@ -77,17 +78,29 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
     wanted.filter((id) => builtinPolicyById(id) === undefined),
     async (PolicyIDs) => (await ask(policyBatchRead, ACLPolicyBatchGetRequest.of({ PolicyIDs }))).Policies,
   )
-  // What is here already stays as it is until the primary is copied at one moment.
+  // What gives rights here stays as it is until the primary is copied at one moment. An earlier attempt may have left other copies.
+  const inUse = state.read((tx) => idsInUse(tx, roleCopies)).value
   for (const policy of policies.filter(({ ID }) => policyCopies.has(ID))) {
-    await state.write((tx) => tx.aclPolicies.get(policy.ID) === undefined && tx.putAclPolicy({ ...policy, ...anew }))
+    await state.write((tx) => {
+      if (!inUse.has(policy.ID) || tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy({ ...policy, ...anew })
+    })
   }
   for (const role of ofCopies) {
-    await state.write((tx) => tx.aclRoles.get(role.ID) === undefined && tx.putAclRole({ ...role, ...anew }))
+    await state.write((tx) => {
+      if (!inUse.has(role.ID) || tx.aclRoles.get(role.ID) === undefined) tx.putAclRole({ ...role, ...anew })
+    })
   }
   return {
     policies: new Map(policies.map((policy) => [policy.ID, policy])),
     roles: new Map(roles.map((role) => [role.ID, role])),
   }
+}
+
+/** Policies and roles that tokens link to, and the policies of those roles and of all that are no copies. */
+function idsInUse(tx: ReadTx, roleCopies: ReadonlySet<string>): ReadonlySet<string> {
+  const ofTokens = new Set(tx.aclTokens.all().flatMap(({ Policies, Roles }) => [...idsOf(Policies), ...idsOf(Roles)]))
+  const roles = tx.aclRoles.all().filter(({ ID }) => ofTokens.has(ID) || !roleCopies.has(ID))
+  return new Set([...ofTokens, ...roles.flatMap(({ Policies }) => idsOf(Policies))])
 }
 
 /** How tokens are prepared for a decision. */
