@@ -128,10 +128,11 @@ export async function linkedTo(
     return token === undefined || isExpired(token, clock.wallMs()) ? undefined : linked(tx, token)
   })
   const meta = { Index: Math.max(1, index), KnownLeader: true } as const
-  if (value !== undefined) return { value, ...meta }
   if (datacenter === primaryDatacenter || !acl.enabled || acl.replicatesTokens) {
-    throw aclError('ACL_NOT_FOUND', { subject: '' })
+    if (value === undefined) throw aclError('ACL_NOT_FOUND', { subject: '' })
+    return { value, ...meta }
   }
+  // The bearer has the token from the primary, and its policies may not be here yet.
   const told = await readToken(ACLTokenGetRequest.of({ TokenID: secret, TokenIDType: 'secret', Expanded: true }))
   return { value: { policies: told.ExpandedPolicies ?? [], roles: told.ExpandedRoles ?? [] }, ...meta }
 }
