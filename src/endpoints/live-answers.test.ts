@@ -287,3 +287,13 @@ test('an answer pushed out of the cache stays with its waiters', async () => {
   topic.change(1)
   assert.equal((await waiting).index, 8)
 })
+
+test('an answer that makes room for others is outdated for all who keep something of it, and is watched no more', async () => {
+  const { answers, topic } = fixture({ answers: 1 })
+  const { validity } = answers.get(topic.question('first'))
+  let told = 0
+  validity.onOutdated(() => told++)
+  answers.get(new Topic().question('second'))
+  await turn()
+  assert.deepEqual([validity.outdated, told, topic.watched], [true, 1, 0])
+})

@@ -10,6 +10,7 @@ import type { QueryMeta } from '#codec'
 import type { Reading, Watch } from '#state'
 import { endpointError } from './errors.ts'
 import { type Rendered, Renderings, textBytes } from './renderings.ts'
+import { HeldValidity, type Standing, type Validity, WatchedValidity } from './validity.ts'
 import { askerAt, type ParkedWait, WaitPlaces } from './wait-places.ts'
 
 /** How much memory answers may take, and how many requests may wait for a change. */
@@ -49,14 +50,6 @@ export interface WaitEnd<R> {
   failed(error: unknown): void
 }
 
-/** Whether an answer is still good. It does not hold the reply, which may be far larger than what a cache has made of it. */
-export interface Validity {
-  /** True once something that the answer has read has changed. */
-  readonly outdated: boolean
-  /** Calls back once it is outdated, before anybody can have heard of what has changed. @returns cancels */
-  onOutdated(callback: () => void): () => void
-}
-
 /** An answer that knows when it is out of date. */
 export interface LiveAnswer<R> {
   /** The reply with its QueryMeta. It is shared and must not be changed. */
@@ -83,38 +76,6 @@ export interface Question<R extends QueryMeta> {
   /** Whether the answer is never shared, because it depends on more than its reading tells (distances). */
   readonly volatile: boolean
   run(): Reading<R>
-}
-
-const FIRED = {
-  fired: true,
-  onFire(callback: () => void): () => void {
-    let isCancelled = false
-    queueMicrotask(() => isCancelled || callback())
-    return () => {
-      isCancelled = true
-    }
-  },
-}
-
-class WatchedValidity implements Validity {
-  #watch: Pick<Watch, 'fired' | 'onFire'>
-
-  constructor(watch: Watch) {
-    this.#watch = watch
-  }
-
-  /** Lets go of a watch that has fired: it names all that was read, which may be every node. */
-  release(): void {
-    if (this.#watch.fired) this.#watch = FIRED
-  }
-
-  get outdated(): boolean {
-    return this.#watch.fired
-  }
-
-  onOutdated(callback: () => void): () => void {
-    return this.#watch.onFire(callback)
-  }
 }
 
 class Answer<R extends QueryMeta> implements LiveAnswer<R> {
@@ -147,33 +108,8 @@ class Answer<R extends QueryMeta> implements LiveAnswer<R> {
 }
 
 /** Decides how long a caller may use a shared answer, and how it waits for the next one. */
-export interface Hold<R> {
-  /** Whether the caller's rights are those that the answer was made for. */
-  stands(): boolean
-  /** Calls back once that may have changed. @returns cancels */
-  onChange(callback: () => void): () => void
+export interface Hold<R> extends Standing {
   wait: LiveAnswer<R>['wait']
-}
-
-class HeldValidity implements Validity {
-  readonly #shared: Validity
-  readonly #hold: Omit<Hold<unknown>, 'wait'>
-
-  constructor(shared: Validity, hold: Omit<Hold<unknown>, 'wait'>) {
-    this.#shared = shared
-    this.#hold = hold
-  }
-
-  get outdated(): boolean {
-    return this.#shared.outdated || !this.#hold.stands()
-  }
-
-  onOutdated(callback: () => void): () => void {
-    const cancels = [this.#shared.onOutdated(callback), this.#hold.onChange(callback)]
-    return () => {
-      for (const cancel of cancels) cancel()
-    }
-  }
 }
 
 /**
@@ -365,7 +301,7 @@ export class LiveAnswers {
     this.#kept.delete(key)
     this.#keptBytes -= kept.bytes
     kept.unwatch()
-    kept.answer.validity.release()
+    kept.answer.validity.end()
   }
 
   #evict(): void {
