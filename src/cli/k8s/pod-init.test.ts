@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough, Readable } from 'node:stream'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { OWN_TOKEN } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import { run } from '../program.ts'
@@ -84,4 +84,50 @@ test('each service of a pod gets the token of its own account, and is waited for
       [service],
     )
   }
+})
+
+/** A registered pod with its folder, and a packet filter in whose place a script keeps what it is told. */
+async function transparentPod(context: TestContext) {
+  const server = await (await testServers(context)).start('s1', {})
+  const Service = {
+    ...{ Kind: 'connect-proxy', ID: 'shop-1-sidecar-proxy', Service: 'shop-sidecar-proxy', Port: 20_000 },
+    Meta: { 'pod-name': 'shop-1', 'k8s-namespace': 'default' },
+    Proxy: { DestinationServiceName: 'shop', Mode: 'transparent' },
+  }
+  const body = { Node: 'n1-virtual', Address: '127.0.0.1', Service }
+  await server.client.expect('PUT', '/v1/catalog/register', { body })
+  const folder = mkdtempSync(join(tmpdir(), 'pod-init-'))
+  context.after(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'nft'), '#!/bin/sh\n/bin/cat >> "$0.rules"\n')
+  chmodSync(join(folder, 'nft'), 0o755)
+  const prepare = (address = server.agent.ports.http[0]) => {
+    const words = ['k8s', 'pod-init', '-pod=default/shop-1', '-node=n1', `-folder=${folder}`, '-proxy-uid=5995']
+    const [stdout, stderr] = [new PassThrough().resume(), new PassThrough().resume()]
+    const streams = { stdin: Readable.from([]), stdout, stderr, signal: AbortSignal.timeout(20_000) }
+    return run([...words, `-http-addr=${address}`, '-grpc-addr=127.0.0.1:8502'], { env: { PATH: folder }, ...streams })
+  }
+  const timesRedirected = () => readFileSync(join(folder, 'nft.rules'), 'utf8').match(/^delete table/gm)?.length
+  return { folder, prepare, timesRedirected }
+}
+
+test('in a new network of the same pod, its files are replaced and the rules are set again', async (context) => {
+  const { folder, prepare, timesRedirected } = await transparentPod(context)
+  const bootstrap = join(folder, 'envoy-bootstrap.json')
+  assert.equal(await prepare(), 0)
+  const first = statSync(bootstrap)
+  writeFileSync(`${bootstrap}.new`, 'of a run that was killed', { mode: 0o440 })
+  assert.equal(await prepare(), 0)
+  // Root, who may run this test, could write to the old file, and the user of a pod cannot.
+  assert.notEqual(statSync(bootstrap).ino, first.ino)
+  assert.equal(statSync(bootstrap).mode & 0o777, 0o440)
+  assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'nft', 'nft.rules'])
+  assert.equal(timesRedirected(), 2)
+})
+
+test('where the rules of an earlier run keep the servers away, nothing is left to do', async (context) => {
+  const { prepare, timesRedirected } = await transparentPod(context)
+  assert.equal(await prepare(), 0)
+  // That is where the rules would lead a call to the servers.
+  assert.equal(await prepare('127.0.0.1:15001'), 0)
+  assert.equal(timesRedirected(), 1)
 })

@@ -1,16 +1,20 @@
 /**
  * `hanse k8s pod-init`: prepares an injected pod for its sidecars. The webhook starts it before the pod's programs.
+ *
+ * Kubernetes starts it again in the same folder: with the same network where it was killed, and with a new one after the node has restarted.
  */
-import { writeFileSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { Backoff, formatHostPort, HanseError, messageOf, systemClock, systemRandom } from '#base'
+import { Backoff, formatHostPort, HanseError, type HostPort, messageOf, systemClock, systemRandom } from '#base'
 import { HttpClient, type HttpClientOptions, listOf, type Question, segment, valuesOf } from '#client'
 import { int, map, string, struct } from '#codec'
 import { type Command, type CommandContext, parseFlags } from '../command.ts'
 import { command as envoy } from '../connect/envoy.ts'
 import { command as redirect } from '../connect/redirect-traffic.ts'
 import { cliError } from '../errors.ts'
+import { writeFileSet } from '../file-set.ts'
 import { PodLogins } from './pod-logins.ts'
+import { isLedToProxy } from './pod-redirection.ts'
 
 /** Servers that start, or are replaced, are waited for: the pod has nothing else to do. */
 const RETRY = { minMs: 100, maxMs: 2_000 }
@@ -90,12 +94,16 @@ started with, and leads the pod's connections to them. The admission webhook sta
     const node = `${required('node')}-virtual`
     const folder = required('folder')
     const logins = loginsOf(context, options, required('pod'))
+    if (await isPrepared(context, folder, address)) {
+      context.print('The pod is prepared already')
+      return 0
+    }
     const token = await persistently(context, () => logins.own())
     const client = new HttpClient({ ...options, ...(token === '' ? {} : { token }) })
     try {
       const proxies = await persistently(context, () => registered(client, node, required('pod'), context))
       const caFile = join(folder, 'ca.pem')
-      if (caPem) writeFileSync(caFile, caPem, { mode: FILE_MODE })
+      if (caPem) write(caFile, caPem)
       const common = ['-http-addr', address, '-node-name', node, ...(caPem ? ['-ca-file', caFile] : [])]
       const isGateway = flags.bool('gateway')
       for (const [index, { ID, Proxy: proxy }] of proxies.entries()) {
@@ -110,7 +118,7 @@ started with, and leads the pod's connections to them. The admission webhook sta
         const words = ['-bootstrap', '-proxy-id', ID, ...common, ...ready, ...lifecycle, ...admin, ...metrics]
         // A Job would fail for good if this did.
         const text = await persistently(context, () => printed(own, envoy, words))
-        writeFileSync(join(folder, `${name}.json`), text, { mode: FILE_MODE })
+        write(join(folder, `${name}.json`), text)
       }
       const redirector = flags.string('redirector')
       if (redirector !== undefined) {
@@ -132,6 +140,32 @@ started with, and leads the pod's connections to them. The admission webhook sta
 
 const METRICS = ['prometheus-scrape-path', 'prometheus-service-metrics-url']
 const EXCLUSIONS = ['exclude-inbound-port', 'exclude-outbound-port', 'exclude-outbound-cidr', 'exclude-uid']
+
+/** Puts a new file in the place of that of an earlier run, which not even its owner may write to. */
+function write(path: string, text: string): void {
+  writeFileSet([{ path, text, mode: FILE_MODE }], { replace: true })
+}
+
+/**
+ * Whether an earlier run has done its last step in this network. Its rules lead the calls of this run to an Envoy that does not start
+ * before this run has ended, so nothing could be done again.
+ */
+async function isPrepared(context: CommandContext, folder: string, address: string): Promise<boolean> {
+  const { flags, signal } = context
+  const redirector = flags.string('redirector')
+  if (redirector === undefined && !flags.has('proxy-uid')) return false
+  if (!existsSync(folder) || !readdirSync(folder).some((name) => /^envoy-bootstrap.*\.json$/.test(name))) return false
+  const url = URL.parse(address.includes('://') ? address : `http://${address}`)
+  const called: HostPort[] = []
+  if (url?.hostname) {
+    const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
+    called.push({ host: url.hostname.replace(/^\[|\]$/g, ''), port })
+  }
+  // The pod may have excluded either of them from the rules.
+  if (redirector !== undefined) called.push({ host: redirector, port: flags.number('redirector-port') ?? 0 })
+  for (const each of called) if (await persistently(context, () => isLedToProxy(each, signal))) return true
+  return false
+}
 
 /** Has the connections of this pod led to its proxy from outside of it. @throws what is in the way */
 async function askRedirector(address: string, pod: string, signal: AbortSignal): Promise<void> {
