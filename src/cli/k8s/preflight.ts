@@ -8,7 +8,8 @@ import { CHART, CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
 export const command: Command = {
   name: 'k8s preflight',
   help: `Checks values files as the chart would, and the cluster: its version, storage, your permissions, and in a secondary the
-federation secret and the URL of the Kubernetes API. Changes nothing. Ends with status 1 when something is wrong.`,
+federation secret and the URL of the Kubernetes API. Warns of an upgrade that turns access control, TLS or the encryption of gossip
+off. Changes nothing. Ends with status 1 when something is wrong.`,
   flags: {
     ...CLUSTER_FLAGS,
     f: { kind: 'list', value: 'file', help: 'Values file; may be given several times' },

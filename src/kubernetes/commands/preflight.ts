@@ -7,7 +7,7 @@
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
-import { parseAllDocuments, stringify } from 'yaml'
+import { parseAllDocuments } from 'yaml'
 import { type Clock, codeOf, HanseError, messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Secret } from '../api/resources.ts'
@@ -16,7 +16,7 @@ import { type ControllerSettings, isSecondary, settingsIn } from '../controller/
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { isInstalled, isOfRelease, type Release, releaseOf } from './releases.ts'
-import { upgradeEffects } from './upgrade-effects.ts'
+import { upgradeEffects, upgradeLosses } from './upgrade-effects.ts'
 
 /** What is to be installed, and where. */
 export interface PreflightOptions {
@@ -117,7 +117,9 @@ export function valuesOf({ valuesFiles, values, set = [] }: Pick<PreflightOption
   readonly input: string
 } {
   const files = [...(values === undefined ? [] : ['-']), ...valuesFiles].flatMap((file) => ['--values', file])
-  return { args: [...files, ...set.flatMap((value) => ['--set', value])], input: values ? stringify(values) : '' }
+  // In JSON all text is quoted: helm would read a bare `no` or `on` as a switch.
+  const input = values ? JSON.stringify(values) : ''
+  return { args: [...files, ...set.flatMap((value) => ['--set', value])], input }
 }
 
 /** Reads manifests; undefined where they are not those of a release of this chart. */
@@ -222,9 +224,10 @@ async function upgradeOf(next: Rendered, options: PreflightOptions, tools: Clust
   const { release, chart } = options
   if (!(await isInstalled(release, tools))) return []
   const { args, input } = valuesOf(options)
+  let notes = ''
   try {
     // The chart looks at the cluster, which it cannot do when it is only rendered.
-    await tools.helm(['upgrade', release, chart, '--dry-run=server', ...args], { input })
+    notes = await tools.helm(['upgrade', release, chart, '--dry-run=server', ...args], { input })
   } catch (error) {
     const refused = SAID_BY_CHART.exec(messageOf(error))?.[1]
     if (refused !== undefined) return [problem('upgrade', refused)]
@@ -239,7 +242,17 @@ async function upgradeOf(next: Rendered, options: PreflightOptions, tools: Clust
     { settings: next.settings, servers: changed.spec.replicas },
     restarts,
   )
-  return [ok('upgrade', text)]
+  const hint = 'an upgrade keeps only the values that it is given: "helm get values" shows those of the release'
+  const losses = upgradeLosses(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
+  return [ok('upgrade', text), ...losses, ...withoutEffect(notes)]
+}
+
+/** The values that the notes of a release name as without effect. Helm shows notes only where it asks a cluster. */
+function withoutEffect(notes: string): readonly Finding[] {
+  const [, list = ''] = /^These values have no effect:\n((?: {2}- .*\n?)*)/m.exec(notes) ?? []
+  return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) =>
+    warning('value without effect', text, 'correct it, or leave it out'),
+  )
 }
 
 async function secondaryOf(

@@ -32,3 +32,20 @@ export function upgradeEffects(before: Installed, after: Installed, restarts: bo
   if (next.acls.manage && !old.acls.manage) effects.push('whoever does more than read names needs a token')
   return effects.join('; ')
 }
+
+/** What of a release protects it, or its data. */
+export type Protection = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip'>
+
+/** What an upgrade takes away, as it does when a value is forgotten. */
+export function upgradeLosses(before: Protection, after: Protection): readonly string[] {
+  const encrypts = ({ gossip }: Protection) => gossip.autoGenerate || gossip.key.secretName !== ''
+  const losses: string[] = []
+  if (before.acls.manage && !after.acls.manage)
+    losses.push('it turns access control off (global.acls.manageSystemACLs)')
+  if (before.tls.enabled && !after.tls.enabled) losses.push('it turns TLS off (global.tls.enabled)')
+  if (encrypts(before) && !encrypts(after)) losses.push('it takes the gossip key away (global.gossipEncryption)')
+  if (before.name !== after.name) {
+    losses.push(`it replaces "${before.name}-server" by "${after.name}-server", which has other volumes (global.name)`)
+  }
+  return losses
+}
