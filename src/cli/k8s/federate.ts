@@ -23,7 +23,9 @@ async function sideOf(context: CommandContext, side: 'primary' | 'secondary', da
 export const command: Command = {
   name: 'k8s federate',
   help: `Installs the chart in both clusters, hands the federation secret from the primary to the secondary (through memory, never
-through a file), and waits until each datacenter reads the other. Can be run again, and goes on where it broke off.`,
+through a file), and waits until each datacenter reads the other. Can be run again, and goes on where it broke off.
+A release that exists keeps its values, and with them the names of its objects. What federation needs is laid over them, then the
+files and \`-set\` of this run. A datacenter that becomes a secondary takes the authority and the gossip key of the primary.`,
   flags: {
     'primary-context': { kind: 'string', value: 'name', help: 'Context of the primary cluster (required)' },
     'secondary-context': { kind: 'string', value: 'name', help: 'Context of the other cluster (required)' },

@@ -4,15 +4,16 @@
  * Each step looks first whether it is done, so that a run that broke off goes on where it was. The federation secret goes
  * from one cluster to the other through memory only.
  */
-import { Backoff, type Clock, messageOf, type Random, sleep } from '#base'
-import { type FederationSecret, parseFederationSecret, renderFederationSecret } from '#federation'
+import { Backoff, type Clock, HanseError, messageOf, type Random, sleep } from '#base'
+import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import { forwardNames } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { hasOwnKeys, primaryValues, secondaryValues } from './federation-values.ts'
 import { clusterFindings, renderedChart, valuesOf } from './preflight.ts'
-import { installedReleases } from './releases.ts'
+import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 
 const STEP_SECONDS = 300
 const LOOK = { minMs: 250, maxMs: 2_000 }
@@ -21,7 +22,7 @@ const LOOK = { minMs: 250, maxMs: 2_000 }
 export interface Side {
   readonly tools: ClusterTools
   readonly datacenter: string
-  /** Files with further values, which win over those made here. */
+  /** Files with further values, which win over those of the release and those made here. */
   readonly valuesFiles: readonly string[]
   /** Single values, as helm's --set takes them. */
   readonly set: readonly string[]
@@ -44,7 +45,7 @@ export interface FederateDependencies {
 }
 
 /**
- * Installs the primary and the secondary where they are not, and passes the federation secret on.
+ * Installs the primary and the secondary, or upgrades them with the values that they have, and passes the federation secret on.
  *
  * @throws CLUSTERS_UNFIT, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
@@ -56,7 +57,8 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   print('Both clusters are looked at before anything is installed')
   const apiUrl = await refuseUnfit(options)
   print(`1. "${primary.datacenter}" in ${primary.tools.name}: the primary, which has the certificate authority`)
-  const primarySettings = await install(primary, options, primaryValues(primary.datacenter), dependencies)
+  const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter)
+  const primarySettings = await install(primary, options, ofPrimary, dependencies)
   const secretName = secretNames(primarySettings).federation
   print(
     '2. Its federation secret: all that the other cluster needs, there as soon as its mesh gateways have an address',
@@ -72,8 +74,12 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const secret = parseFederationSecret(await read(), `Secret ${secretName}`)
   const manifest = renderFederationSecret(secret, secretName, namespace)
   await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
+  // Read anew, since minutes may have passed; and before install(), which may delete the only record of them.
+  const present = await valuesOfRelease(options.release, secondary.tools)
   print(`5. "${secondary.datacenter}" in ${secondary.tools.name}; the primary asks ${apiUrl} who logs in there`)
-  const values = secondaryValues(secondary.datacenter, secret, apiUrl, secretName)
+  if (hasOwnKeys(present))
+    print('   From now on it has the authority and the gossip key of the primary, as all datacenters do')
+  const values = secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
   const secondarySettings = await install(secondary, options, values, dependencies)
 
   print('6. Each datacenter reads the services of the other')
@@ -99,7 +105,19 @@ export async function federate(options: FederateOptions, dependencies: FederateD
  */
 async function refuseUnfit({ primary, secondary, release, chart }: FederateOptions): Promise<string> {
   const problems: string[] = []
-  const look = async (side: Side, values: object): Promise<ControllerSettings | undefined> => {
+  const look = async (
+    side: Side,
+    valuesOver: (present: Values | undefined) => Values,
+  ): Promise<ControllerSettings | undefined> => {
+    let values: Values
+    try {
+      values = valuesOver(await valuesOfRelease(release, side.tools))
+    } catch (error) {
+      side.tools.signal.throwIfAborted()
+      const hint = error instanceof HanseError && error.hint ? `\n  hint: ${error.hint}` : ''
+      problems.push(`${side.tools.name}: values of release "${release}": ${messageOf(error)}${hint}`)
+      return undefined
+    }
     const options = { release, chart, valuesFiles: side.valuesFiles, values, set: side.set }
     const rendered = await renderedChart(options, side.tools)
     const found = 'level' in rendered ? [rendered] : await clusterFindings(options, rendered, side.tools)
@@ -111,7 +129,7 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
   }
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()
-  const settings = await look(primary, primaryValues(primary.datacenter))
+  const settings = await look(primary, (present) => primaryValues(present, primary.datacenter))
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
@@ -123,7 +141,8 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
       ...(acls.manage ? { replicationToken: '' } : {}),
       ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
     }
-    await look(secondary, secondaryValues(secondary.datacenter, secret, apiUrl, names.federation))
+    const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
+    await look(secondary, (present) => secondaryValues(present, joining))
   }
   if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
   return apiUrl
@@ -138,7 +157,7 @@ const BUSY_SECONDS = 30
 async function install(
   { tools, valuesFiles, set }: Side,
   { release, chart }: FederateOptions,
-  values: object,
+  values: Values,
   { clock, signal, print }: FederateDependencies,
 ): Promise<ControllerSettings> {
   const given = valuesOf({ valuesFiles, values, set })
@@ -164,46 +183,6 @@ async function install(
 }
 
 const PENDING = 'pending-install,pending-upgrade,pending-rollback'
-
-const COMMON = { connectInject: { enabled: true }, meshGateway: { enabled: true } }
-
-function primaryValues(datacenter: string): object {
-  return {
-    ...COMMON,
-    global: {
-      name: 'consul',
-      datacenter,
-      tls: { enabled: true },
-      federation: { enabled: true, createFederationSecret: true },
-      acls: { manageSystemACLs: true, createReplicationToken: true },
-      gossipEncryption: { autoGenerate: true },
-    },
-  }
-}
-
-/** Access control and encrypted gossip are on where the primary has them, which its secret tells. */
-function secondaryValues(datacenter: string, secret: FederationSecret, apiUrl: string, secretName: string): object {
-  const { serverConfig, replicationToken, gossipEncryptionKey } = secret
-  const inSecret = (secretKey: string) => ({ secretName, secretKey })
-  return {
-    ...COMMON,
-    global: {
-      name: 'consul',
-      datacenter,
-      tls: { enabled: true, caCert: inSecret('caCert'), caKey: inSecret('caKey') },
-      federation: { enabled: true, primaryDatacenter: serverConfig.primaryDatacenter, k8sAuthMethodHost: apiUrl },
-      ...(replicationToken === undefined
-        ? {}
-        : { acls: { manageSystemACLs: true, replicationToken: inSecret('replicationToken') } }),
-      ...(gossipEncryptionKey === undefined ? {} : { gossipEncryption: inSecret('gossipEncryptionKey') }),
-    },
-    server: {
-      extraVolumes: [
-        { type: 'secret', name: secretName, items: [{ key: 'serverConfigJSON', path: 'config.json' }], load: true },
-      ],
-    },
-  }
-}
 
 async function makeNamespace(tools: ClusterTools): Promise<void> {
   const manifest = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: tools.namespace } }

@@ -2,6 +2,7 @@
  * The releases of the chart in a cluster: there may be several, each in a namespace of its own or beside others.
  */
 
+import { messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { type ConfigMap, type ControllerSettings, settingsIn } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -47,6 +48,37 @@ const STATES = ['--deployed', '--failed', '--pending', '--uninstalled', '--unins
 /** Whether helm knows a release in the namespace of the tools. @throws TOOL_FAILED, TOOL_MISSING */
 export async function isInstalled(release: string, tools: ClusterTools): Promise<boolean> {
   return (await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--short'])).trim() !== ''
+}
+
+/** Values of the chart, or a section of them. */
+export type Values = Readonly<Record<string, unknown>>
+
+export const isValues = (value: unknown): value is Values =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+
+/**
+ * The values that the last revision of a release was given, also where that failed or is pending. They may hold secrets.
+ *
+ * @returns undefined only where helm says that there is no such release
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function valuesOfRelease(release: string, tools: ClusterTools): Promise<Values | undefined> {
+  let text: string
+  try {
+    text = await tools.helm(['get', 'values', release, '--output', 'json'])
+  } catch (error) {
+    if (/\brelease: not found$/m.test(messageOf(error))) return undefined
+    throw error
+  }
+  try {
+    // Helm prints null for a release that was given none.
+    const values: unknown = JSON.parse(text) ?? {}
+    if (isValues(values)) return values
+  } catch {
+    // What the parser says quotes the text.
+  }
+  const reason = `what it shows of release "${release}" are no values`
+  throw kubernetesError('TOOL_FAILED', { program: 'helm', command: 'get', reason })
 }
 
 /** Whose an object is, as helm has noted in it; undefined where another program, or a person, has made it. */

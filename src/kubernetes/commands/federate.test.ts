@@ -1,0 +1,180 @@
+/**
+ * What federate and preflight do about a release that exists, with stand-ins for helm and kubectl.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { messageOf, systemClock, systemRandom } from '#base'
+import { renderFederationSecret } from '#federation'
+import { ClusterTools, type RunOptions } from './cluster-tools.ts'
+import { federate } from './federate.ts'
+import { preflight } from './preflight.ts'
+
+const pem = (label: string) => `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`
+const SECRET = renderFederationSecret({
+  ...{
+    caCert: pem('CERTIFICATE'),
+    caKey: pem('EC PRIVATE KEY'),
+    gossipEncryptionKey: btoa('k'.repeat(32)),
+    replicationToken: 'token',
+  },
+  serverConfig: { primaryDatacenter: 'dc1', primaryGateways: ['192.0.2.1:443'] },
+})
+const OPEN = { name: 'consul', release: 'consul', datacenter: 'dc1' }
+const PROTECTED = { ...OPEN, tls: { enabled: true }, acls: { manage: true }, gossip: { autoGenerate: true } }
+
+const configMap = (settings: object) => ({ metadata: {}, data: { 'controller.json': JSON.stringify(settings) } })
+const SERVERS = { kind: 'StatefulSet', metadata: {}, spec: { replicas: 1, template: {}, volumeClaimTemplates: [] } }
+const manifests = (settings: object) =>
+  [configMap(settings), SERVERS].map((each) => JSON.stringify(each)).join('\n---\n')
+
+class Cluster extends ClusterTools {
+  readonly calls: { readonly args: readonly string[]; readonly input: string }[] = []
+  /** What the chart would make. */
+  next: object = PROTECTED
+  notes = ''
+  /** What `helm get values` prints or fails with. */
+  readonly #values: string | Error
+
+  constructor(values: string | Error = new Error('helm get: Error: release: not found')) {
+    super({ context: 'stand-in', namespace: 'consul', signal: new AbortController().signal })
+    this.#values = values
+  }
+
+  override async helm(args: readonly string[], { input = '' }: RunOptions = {}): Promise<string> {
+    this.calls.push({ args, input })
+    if (args[0] === 'template') return manifests(this.next)
+    if (args[0] === 'list') return this.#values instanceof Error ? '' : 'consul'
+    if (args[0] === 'upgrade') return this.notes
+    if (args[1] === 'manifest') return manifests(PROTECTED)
+    if (this.#values instanceof Error) throw this.#values
+    return this.#values
+  }
+
+  override async kubectl([verb, what]: readonly string[]): Promise<string> {
+    const standard = { name: 'disk', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } }
+    const answers: Readonly<Record<string, string>> = {
+      'config view': 'https://api.invalid',
+      'auth can-i': 'yes',
+      'get --raw': '{"major":"1","minor":"31"}',
+      'get storageclass': JSON.stringify({ items: [{ metadata: standard }] }),
+      'get configmaps': JSON.stringify({ items: [configMap(PROTECTED)] }),
+      'get secret': SECRET,
+      'exec statefulset/consul-server': 'consul',
+    }
+    return answers[`${verb} ${what}`] ?? ''
+  }
+
+  /** The values that helm was given when it was called with a word. */
+  given(word: string) {
+    const call = this.calls.find(({ args }) => args.includes(word))
+    return call && JSON.parse(call.input)
+  }
+}
+
+const having = (values: object | null) => new Cluster(JSON.stringify(values))
+
+async function federated(primary: Cluster, secondary = new Cluster()): Promise<string> {
+  const lines: string[] = []
+  const side = (tools: Cluster, datacenter: string) => ({ tools, datacenter, valuesFiles: ['own.yaml'], set: ['a=b'] })
+  await federate(
+    { primary: side(primary, 'dc1'), secondary: side(secondary, 'dc2'), release: 'consul', chart: 'chart' },
+    { clock: systemClock, random: systemRandom, signal: primary.signal, print: (line) => void lines.push(line) },
+  )
+  return lines.join('\n')
+}
+
+test('the values of a release are the base of the check and of the upgrade, and go by standard input alone', async () => {
+  const own = { ingressGateways: { enabled: true }, server: { extraConfig: 'hush' } }
+  const connectInject = { default: true, k8sDenyNamespaces: ['no'], aclBindingRuleSelector: 'a==b' }
+  const clusters = [having({ ...own, connectInject }), having({ ...own, connectInject })] as const
+  assert.doesNotMatch(await federated(...clusters), /hush/)
+  for (const cluster of clusters) {
+    for (const word of ['template', '--dry-run=server', '--install']) {
+      const values = cluster.given(word)
+      assert.deepEqual(values.connectInject, { ...connectInject, enabled: true })
+      assert.deepEqual([values.ingressGateways.enabled, values.server.extraConfig], [true, 'hush'])
+      assert.equal(values.global.acls.manageSystemACLs, true)
+    }
+    const words = cluster.calls.map(({ args }) => args.join(' ')).join('\n')
+    assert.match(words, /--install .* --values - --values own.yaml --set a=b$/m)
+    assert.doesNotMatch(words, /hush/)
+  }
+})
+
+test('only a new release is named, also where one that exists was given no values', async () => {
+  for (const [cluster, name] of [
+    [new Cluster(), 'consul'],
+    [having(null), undefined],
+    [having({ global: { name: 'shore' } }), 'shore'],
+  ] as const) {
+    await federated(cluster)
+    assert.equal(cluster.given('--install').global.name, name)
+  }
+})
+
+test('a primary keeps its authority and gossip key, and gets none that its secondaries lack', async () => {
+  const key = { secretName: 'own', secretKey: 'key' }
+  const alone = having({ global: { tls: { caCert: key, caKey: key }, gossipEncryption: key } })
+  await federated(alone)
+  const { tls, gossipEncryption } = alone.given('--install').global
+  assert.deepEqual([tls, gossipEncryption], [{ enabled: true, caCert: key, caKey: key }, key])
+
+  const open = having({ global: { federation: { enabled: true } } })
+  await federated(open)
+  const { global } = open.given('--install')
+  assert.deepEqual([global.gossipEncryption, global.acls.manageSystemACLs], [undefined, undefined])
+})
+
+test('a secondary keeps its volumes, its URL and its own Secrets, however often it is federated', async () => {
+  const key = { secretName: 'own', secretKey: 'key' }
+  const volume = { type: 'configMap', name: 'more', load: true }
+  const federation = { enabled: true, primaryDatacenter: 'dc1', k8sAuthMethodHost: 'https://inner.invalid' }
+  const first = having({
+    global: { datacenter: 'dc2', federation, tls: { caCert: key, caKey: key }, gossipEncryption: key },
+    server: { extraVolumes: [volume] },
+  })
+  await federated(new Cluster(), first)
+  const values = first.given('--install')
+  assert.deepEqual(values.server.extraVolumes.slice(1), [volume])
+  assert.equal(values.server.extraVolumes[0].name, 'consul-federation')
+  assert.equal(values.global.federation.k8sAuthMethodHost, 'https://inner.invalid')
+  assert.deepEqual([values.global.tls.caKey, values.global.gossipEncryption.secretName], [key, 'own'])
+  const second = having(values)
+  await federated(new Cluster(), second)
+  assert.deepEqual(second.given('--install'), values)
+})
+
+test('a datacenter that becomes a secondary is told that it takes the keys of the primary', async () => {
+  const alone = having({ global: { tls: { enabled: true }, gossipEncryption: { autoGenerate: true } } })
+  assert.match(await federated(new Cluster(), alone), /authority and the gossip key of the primary/)
+  const key = { autoGenerate: false, secretName: 'consul-federation', secretKey: 'gossipEncryptionKey' }
+  assert.deepEqual(alone.given('--install').global.gossipEncryption, key)
+})
+
+test('where the values of a release cannot be read, nothing is installed and none of them is shown', async () => {
+  for (const answer of [new Error('secrets is forbidden'), new Error('context "x" not found'), '{"a": hush', '']) {
+    const primary = new Cluster()
+    await assert.rejects(federated(primary, new Cluster(answer)), (error) => {
+      assert.match(messageOf(error), /^Nothing was installed:\nstand-in: values of release "consul": /)
+      assert.doesNotMatch(messageOf(error), /hush/)
+      return true
+    })
+    assert.equal(primary.given('--install'), undefined)
+  }
+})
+
+test('preflight warns of what an upgrade takes away, and of values without effect', async () => {
+  const tools = having({})
+  const warnings = async () => {
+    const options = { release: 'consul', chart: 'chart', valuesFiles: [] }
+    const findings = await preflight(options, { tools, clock: systemClock }, false)
+    return findings.flatMap(({ level, text }) => (level === 'warning' ? [text] : [])).join('\n')
+  }
+  assert.equal(await warnings(), '')
+  tools.next = { ...OPEN, name: 'other' }
+  tools.notes = 'NOTES:\nThese values have no effect:\n  - acls: nothing reads it\n'
+  assert.match(
+    await warnings(),
+    /access control off.*TLS off.*gossip key away.*"other-server".*\nacls: nothing reads it$/s,
+  )
+})
