@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError, ManualClock, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { loadIdentity } from './tls-files.ts'
+import { loadIdentity, readTlsFile } from './tls-files.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-tls-'))
 after(() => rmSync(folder, { recursive: true }))
@@ -100,4 +100,18 @@ test('loadIdentity() names the file that is wrong: foreign, expired, without a n
     assert.ok(message.includes(folder), message)
     assert.ok(!message.includes('PRIVATE KEY'))
   }
+})
+
+test('loadIdentity() refuses a CA that is named and has no certificate, for which the public ones would be trusted', () => {
+  const empty = file('empty.pem', '')
+  assert.match(fault({ caFile: empty }).message, /^Read ca_file ".*empty\.pem": it is empty/)
+  assert.throws(() => readTlsFile('store.etcd.ca_file', empty), /it is empty/)
+  const path = join(folder, 'no-cas')
+  mkdirSync(path)
+  for (const name of ['README', 'empty.pem']) {
+    writeFileSync(join(path, name), '')
+    assert.match(fault({ caFile: '', caPath: path }).message, /^Read ca_path .*\*\.pem or \*\.crt/)
+  }
+  writeFileSync(join(path, 'ca.crt'), ca.certPem)
+  assert.ok(loadIdentity({ ...GOOD, caFile: '', caPath: path }, [], systemClock)?.caPem.includes(ca.certPem))
 })
