@@ -1,6 +1,7 @@
 /**
  * `hanse validate`: reads configuration as `hanse agent` would, and says what is wrong with it.
  */
+import { existsSync } from 'node:fs'
 import { HanseError, messageOf, systemClock } from '#base'
 import { type Command, checkArgs, parseFlags } from './command.ts'
 import { cliError } from './errors.ts'
@@ -26,7 +27,10 @@ an agent starts with on this machine, if its ports are free and its directories 
     const { checkPrograms, holdDefinitionsOnly, loadConfig, readNamedFiles, separateFlags } = await import('#agent')
     const isOwn = (word: string) => /^--?quiet(=|$)/.test(word)
     const own = parseFlags(words.filter(isOwn), command.flags)
-    const { flags, rest: paths } = separateFlags(words.filter((word) => !isOwn(word)))
+    const { flags, rest: paths } = separateFlags(
+      words.filter((word) => !isOwn(word)),
+      existsSync,
+    )
     if (flags.length === 0) checkArgs(command, paths)
     try {
       const { config, warnings } = loadConfig({ paths, args: flags })

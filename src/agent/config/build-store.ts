@@ -109,7 +109,7 @@ function isEndpoint(text: string): boolean {
   return url.pathname === '/' && url.search === '' && url.username === ''
 }
 
-/** Returns an endpoint without what comes before an @, which may be a password. */
+/** Returns an endpoint without what stands between its scheme and its last @: a password may have any character. */
 function withoutSecrets(endpoint: string): string {
-  return endpoint.replace(/[^/]*@/, '')
+  return endpoint.replace(/^([a-z]+:\/\/)?.*@/is, '$1')
 }

@@ -5,6 +5,7 @@
  * table, so a flag can never mean something else than its key.
  */
 
+import type { HanseError } from '#base'
 import { configError } from './errors.ts'
 import type { TextObject, TextValue } from './text.ts'
 
@@ -146,8 +147,15 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
   return { sources, fragments, settings, valueFiles, format, dev }
 }
 
-/** Separates flags of `agent` from other words, for commands that take both. */
-export function separateFlags(words: readonly string[]): {
+/**
+ * Separates flags of `agent` from other words, for commands that take both.
+ *
+ * @param isOther - asked of a word after `-name=`; one that it denies stays with the flags, whose errors do not show it
+ */
+export function separateFlags(
+  words: readonly string[],
+  isOther: (word: string) => boolean = () => true,
+): {
   readonly flags: readonly string[]
   readonly rest: string[]
 } {
@@ -157,7 +165,9 @@ export function separateFlags(words: readonly string[]): {
     const word = words[index] ?? ''
     if (word === '--') return { flags, rest: [...rest, ...words.slice(index + 1)] }
     if (!word.startsWith('-') || word === '-') {
-      rest.push(word)
+      const isStray = /^-[^=]+=$/.test(words[index - 1] ?? '') && !isOther(word)
+      if (isStray) flags.push(word)
+      else rest.push(word)
       continue
     }
     flags.push(word)
@@ -173,7 +183,7 @@ export function separateFlags(words: readonly string[]): {
 function valueFile(text: string): ValueFile {
   const equals = text.indexOf('=')
   if (equals < 1) {
-    throw configError('CONFIG_FLAG', { flag: 'value-file', problem: `expected key=file, got "${text}"` })
+    throw configError('CONFIG_FLAG', { flag: 'value-file', problem: 'expected key=file' })
   }
   return { key: text.slice(0, equals).split('.'), path: text.slice(equals + 1) }
 }
@@ -183,7 +193,7 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
   for (let index = 0; index < args.length; index++) {
     const argument = args[index] ?? ''
     const match = /^--?([^-=][^=]*)(?:=(.*))?$/s.exec(argument)
-    if (!match?.[1]) throw configError('CONFIG_FLAG', { flag: argument, problem: 'expected a flag such as -node=name' })
+    if (!match?.[1]) throw strayWord(argument, found.at(-1)?.name)
     const name = match[1]
     const kind = kindOf(name)
     if (!kind) throw configError('CONFIG_FLAG', { flag: name, problem: 'no such flag' })
@@ -194,6 +204,13 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
     found.push({ name, value })
   }
   return found
+}
+
+/** A word after a flag is not shown: it may be the secret that was meant as its value, as in `-encrypt= KEY`. */
+function strayWord(word: string, flagBefore: string | undefined): HanseError {
+  const problem = 'expected a flag such as -node=name'
+  if (flagBefore === undefined) return configError('CONFIG_FLAG', { flag: word, problem })
+  return configError('CONFIG_FLAG', { flag: flagBefore, problem: `a word too many follows it: ${problem}` })
 }
 
 function kindOf(name: string): FlagKind | undefined {
