@@ -43,6 +43,8 @@ export interface JsonReaderOptions {
   readonly maxObjects: number
   /** Told the place of every key and element. */
   readonly notePlace?: TextSource['notePlace']
+  /** Told of a key before its value is replaced by a later one. */
+  readonly noteRepeat?: TextSource['noteRepeat']
 }
 
 const PLAIN = /[^"\\\x00-\x1f]+/y
@@ -122,6 +124,7 @@ class JsonReader {
       this.#blank()
       if (!this.#take(':')) this.#unexpected('after object key')
       this.#blank()
+      if (this.#options.noteRepeat && Object.hasOwn(object, key)) this.#options.noteRepeat(object, key)
       setOwnJson(object, key, this.#value())
       if (place) this.#options.notePlace?.(object, key, place)
       this.#blank()

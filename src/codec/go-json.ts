@@ -204,6 +204,7 @@ export function parseJson(text: string, source: TextSource): TextValue {
         bigIntegers: false,
         maxObjects: MAX_TEXT_VALUES,
         notePlace: source.notePlace,
+        noteRepeat: source.noteRepeat,
       }),
     )
   } catch (thrown) {

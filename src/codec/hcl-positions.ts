@@ -29,6 +29,10 @@ export interface TextSource {
   readonly file: string
   /** Told where each key of an object, and each element of a list, stood. */
   readonly notePlace?: (holder: object, key: string | number, position: Position) => void
+  /** Told of a key that a JSON object has again, while it still has the earlier value and place. */
+  readonly noteRepeat?: (holder: object, key: string) => void
+  /** Errors quote no word of the text. */
+  readonly holdsSecrets?: boolean
 }
 
 /** Sets an own property whatever its name, `__proto__` included. */

@@ -36,8 +36,11 @@ export interface Token {
 /** Turned into HCL_SYNTAX with the file's name by parseHcl(). */
 export class HclProblem extends Error {
   readonly at: Position
-  constructor(problem: string, at: Position) {
+  /** The problem without words of the text, for texts that may hold secrets. */
+  readonly discreet: string
+  constructor(problem: string, at: Position, discreet = problem) {
     super(problem)
+    this.discreet = discreet
     this.at = at
   }
 }
@@ -107,7 +110,8 @@ export class HclScanner {
     if (!isHex && /[.eE]/.test(text)) return this.#token('FLOAT', text, Number(text), at)
     const digits = text.replace('-', '')
     const octal = /^0[0-7]+$/.test(digits)
-    if (!octal && /^0\d+$/.test(digits)) throw new HclProblem(`illegal octal number ${text}`, at)
+    if (!octal && /^0\d+$/.test(digits))
+      throw new HclProblem(`illegal octal number ${text}`, at, 'illegal octal number')
     const size = octal ? Number.parseInt(digits, 8) : Number(digits)
     return this.#token('NUMBER', text, text.startsWith('-') ? -size : size, at)
   }

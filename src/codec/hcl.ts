@@ -41,7 +41,8 @@ export function parseHcl(text: string, source: TextSource): TextObject {
     return new HclParser(text, source).parse()
   } catch (thrown) {
     if (!(thrown instanceof HclProblem)) throw thrown
-    throw textError('HCL_SYNTAX', { file: source.file, ...thrown.at, problem: thrown.message })
+    const problem = source.holdsSecrets ? thrown.discreet : thrown.message
+    throw textError('HCL_SYNTAX', { file: source.file, ...thrown.at, problem })
   }
 }
 
@@ -91,7 +92,8 @@ class HclParser {
     }
     if (this.#token.type !== 'LBRACE') {
       if (this.#token.type === 'EOF') this.#fail('end of file reached')
-      this.#fail(`key '${keys.map((key) => key.text).join(' ')}' expected start of object ('{') or assignment ('=')`)
+      const expected = "expected start of object ('{') or assignment ('=')"
+      throw new HclProblem(`key '${keys.map((key) => key.text).join(' ')}' ${expected}`, this.#token.at, expected)
     }
     this.#enter(keys.length)
     this.#count()
@@ -113,7 +115,9 @@ class HclParser {
       return value
     }
     if (type !== 'LBRACE' && type !== 'LBRACK') {
-      throw new HclProblem(type === 'EOF' ? 'value expected got: EOF' : `Unknown token: ${type} ${text}`, at)
+      if (type === 'EOF') this.#fail('value expected got: EOF')
+      const advice = type === 'IDENT' ? ', text needs double quotes' : ''
+      throw new HclProblem(`Unknown token: ${type} ${text}`, at, `Unknown token: ${type}${advice}`)
     }
     this.#enter(1)
     const nested = type === 'LBRACE' ? this.#object() : this.#list()
