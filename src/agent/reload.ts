@@ -45,6 +45,18 @@ export function reloadable(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
   return { apply, restart }
 }
 
+/** The `verify_*` settings that are on in `running` and off in `loaded`. */
+export function verificationsEnded({ tls: before }: RuntimeConfig, { tls: after }: RuntimeConfig): string[] {
+  const settings = [
+    ['tls.internal_rpc.verify_incoming', 'internalRpc', 'verifyIncoming'],
+    ['tls.internal_rpc.verify_outgoing', 'internalRpc', 'verifyOutgoing'],
+    ['tls.internal_rpc.verify_server_hostname', 'internalRpc', 'verifyServerHostname'],
+    ['tls.https.verify_incoming', 'https', 'verifyIncoming'],
+    ['tls.grpc.verify_incoming', 'grpc', 'verifyIncoming'],
+  ] as const
+  return settings.filter(([, port, field]) => before[port][field] && !after[port][field]).map(([key]) => key)
+}
+
 /** Whether there is a certificate to open the HTTPS port with, which happens at a start only. */
 function hasHttps({ ports, tls: { https } }: RuntimeConfig): boolean {
   return ports.https >= 0 && https.certFile !== '' && https.keyFile !== ''

@@ -10,7 +10,7 @@ import type { ServerCore } from './core/server-core.ts'
 import { parseGateway } from './gateway-addresses.ts'
 import { dnsSettings, tlsOptions } from './listeners.ts'
 import { seedEntries } from './members/catalog-upkeep.ts'
-import { reloadable } from './reload.ts'
+import { reloadable, verificationsEnded } from './reload.ts'
 import type { RegisteredServices } from './services/registered-services.ts'
 import { type Settings, settingsOf } from './settings.ts'
 import type { Watches } from './watches.ts'
@@ -45,6 +45,9 @@ export function makeReload(parts: ReloadParts): () => Promise<void> {
     const change = prepare(config, parts)
     for (const warning of warnings) parts.log.warn(warning)
     for (const setting of restart) parts.log.warn('changed, and takes effect at the next start only', { setting })
+    for (const setting of verificationsEnded(parts.settings.config, config)) {
+      parts.log.warn('this reload turns a verification of certificates off', { setting })
+    }
     await change()
     parts.log.info('configuration reloaded', { applied: apply.join(',') || 'nothing' })
   }

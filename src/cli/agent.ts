@@ -49,14 +49,19 @@ async function serve(
   }
   // Before the start, which may take long: the files that were read may have changed when it is done.
   process.on('SIGHUP', reload)
-  const following = config.autoReload ? followFiles(files, systemClock, reload) : undefined
+  const emptied = (paths: readonly string[]) =>
+    log.warn('no automatic reload while a file that had content is empty; SIGHUP or `hanse reload` takes it as it is', {
+      files: paths.join(','),
+    })
+  const following = config.autoReload ? followFiles(files, systemClock, { changed: reload, emptied }) : undefined
+  const load = () => loadConfig({ args })
   const endReloads = () => {
     process.off('SIGHUP', reload)
     following?.cancel()
   }
   print(`==> Starting Hanse agent ${HANSE_VERSION} (Consul ${CONSUL_VERSION})`)
   const started = startAgent(
-    { config, reloadConfig: () => loadConfig({ args }) },
+    { config, reloadConfig: () => following?.read(load) ?? load() },
     { logSink, clock: systemClock, random: systemRandom, signal },
   )
   // Stopped while it waits for the other servers of its datacenter: that is no failure.

@@ -24,7 +24,10 @@ test('followFiles() tells of a Secret that Kubernetes replaces by moving a link,
   symlinkSync('..data/tls.crt', join(volume, 'tls.crt'))
   const clock = new ManualClock()
   let changes = 0
-  const timer = followFiles([join(volume, 'tls.crt'), volume], clock, () => changes++)
+  const timer = followFiles([join(volume, 'tls.crt'), volume], clock, {
+    changed: () => changes++,
+    emptied: () => assert.fail(),
+  })
   clock.advance(10_000)
   assert.equal(changes, 0)
   version('..2', 'new')
@@ -41,12 +44,12 @@ test('followFiles() tells of files that come to a directory, and of those that g
   mkdirSync(folder)
   const clock = new ManualClock()
   let changes = 0
-  followFiles([folder], clock, () => changes++)
+  followFiles([folder], clock, { changed: () => changes++, emptied: () => assert.fail() })
   writeFileSync(join(folder, 'a.hcl'), '')
-  clock.advance(2_000)
+  clock.advance(2_500)
   assert.equal(changes, 1)
   rmSync(join(folder, 'a.hcl'))
-  clock.advance(2_000)
+  clock.advance(2_500)
   assert.equal(changes, 2)
 })
 
@@ -55,14 +58,64 @@ test('followFiles() tells of a file that cannot be looked at for a moment, and g
   writeFileSync(file, 'here')
   const clock = new ManualClock()
   let changes = 0
-  const timer = followFiles([file], clock, () => changes++)
+  const timer = followFiles([file], clock, { changed: () => changes++, emptied: () => assert.fail() })
   rmSync(file)
   symlinkSync(file, file)
-  clock.advance(4_000)
+  clock.advance(5_000)
   assert.equal(changes, 1)
   rmSync(file)
   writeFileSync(file, 'here again')
-  clock.advance(4_000)
+  clock.advance(5_000)
   assert.equal(changes, 2)
   timer.cancel()
+})
+
+/** Follows one new file with content, and notes what is told. */
+function followOne(name: string) {
+  const file = join(root, name)
+  writeFileSync(file, 'a = 1')
+  const clock = new ManualClock()
+  const told: string[] = []
+  const followed = followFiles([file], clock, {
+    changed: () => told.push('changed'),
+    emptied: (paths) => told.push(`emptied ${paths.join()}`),
+  })
+  return { file, clock, told, followed }
+}
+
+test('followFiles() waits until a file that is being written is at rest', () => {
+  const { file, clock, told } = followOne('slow.hcl')
+  clock.advance(1_900)
+  for (let length = 1; length < 10; length++) {
+    writeFileSync(file, '#'.repeat(length))
+    clock.advance(500)
+  }
+  assert.deepEqual(told, [])
+  clock.advance(100)
+  assert.deepEqual(told, ['changed'])
+})
+
+test('followFiles() tells of no change while a file that had content is empty, until it is read on request', () => {
+  const { file, clock, told, followed } = followOne('emptied.hcl')
+  writeFileSync(file, '')
+  clock.advance(60_000)
+  assert.deepEqual(told.splice(0), [`emptied ${file}`])
+  const other = join(root, 'named-later.pem')
+  followed.read(() => ({ files: [file, other] }))
+  clock.advance(10_000)
+  assert.deepEqual(told.splice(0), [])
+  writeFileSync(other, 'new')
+  clock.advance(2_500)
+  assert.deepEqual(told, ['changed'])
+})
+
+test('followFiles() refuses a reading that it asked for when a file was emptied since, and asks again', () => {
+  const { file, clock, told, followed } = followOne('raced.hcl')
+  writeFileSync(file, 'a = 22')
+  clock.advance(2_500)
+  writeFileSync(file, '')
+  assert.throws(() => followed.read(() => ({ files: [file] })), /it is being written/)
+  writeFileSync(file, 'a = 333')
+  clock.advance(2_500)
+  assert.deepEqual(told, ['changed', 'changed'])
 })
