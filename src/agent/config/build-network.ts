@@ -216,8 +216,8 @@ export function buildDns(reader: TreeReader): DnsConfig {
 export function buildLimits(reader: TreeReader): LimitsConfig {
   return {
     httpMaxConnsPerClient: reader.number('limits.http_max_conns_per_client'),
-    httpsHandshakeTimeoutMs: reader.durationMs('limits.https_handshake_timeout'),
-    rpcHandshakeTimeoutMs: reader.durationMs('limits.rpc_handshake_timeout'),
+    httpsHandshakeTimeoutMs: reader.timeoutMs('limits.https_handshake_timeout'),
+    rpcHandshakeTimeoutMs: reader.timeoutMs('limits.rpc_handshake_timeout'),
     rpcClientTimeoutMs: reader.durationMs('limits.rpc_client_timeout'),
     rpcMaxConnsPerClient: reader.number('limits.rpc_max_conns_per_client'),
     kvMaxValueBytes: reader.number('limits.kv_max_value_size'),

@@ -32,8 +32,8 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
   const verifyServerHostname = isRpc && flag('verify_server_hostname')
   const version = text('tls_min_version')
   return {
-    caFile: text('ca_file'),
-    caPath: text('ca_path'),
+    caFile: authority(reader, name, 'ca_file', 'ca_path'),
+    caPath: authority(reader, name, 'ca_path', 'ca_file'),
     certFile: text('cert_file'),
     keyFile: text('key_file'),
     verifyIncoming:
@@ -45,6 +45,15 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
     minVersion: (OLD_MIN_VERSIONS[version] ?? version) === 'TLSv1_3' ? 'TLSv1.3' : 'TLSv1.2',
     cipherSuites: cipherSuitesOf(text('tls_cipher_suites')),
   }
+}
+
+/** One of the two keys that name the CAs. They are inherited as a pair, or a general file would hide an own directory. */
+function authority(reader: TreeReader, name: string, key: string, other: string): string {
+  for (const level of [`tls.${name}.`, 'tls.defaults.']) {
+    const own = reader.string(level + key)
+    if (own !== undefined || reader.text(level + other) !== '') return own ?? ''
+  }
+  return reader.text(key)
 }
 
 /** The names in a value of `tls_cipher_suites`. */
@@ -60,9 +69,10 @@ const INTERFACES = ['defaults', 'internal_rpc', 'https', 'grpc'] as const
 interface Faults {
   invalid(key: string, problem: string): void
   conflict(keys: string, problem: string): void
+  warn(line: string): void
 }
 
-/** Checks cipher suites, and that there is a CA where certificates of callers are verified. */
+/** Checks cipher suites, and that there is a CA where certificates are verified. */
 export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader: TreeReader, faults: Faults): void {
   for (const key of ['tls_cipher_suites', ...INTERFACES.map((name) => `tls.${name}.tls_cipher_suites`)]) {
     for (const suite of cipherSuitesOf(reader.text(key))) {
@@ -81,5 +91,17 @@ export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader
   for (const [name, { verifyIncoming, caFile, caPath }] of served) {
     if (!verifyIncoming || caFile !== '' || caPath !== '') continue
     faults.conflict(`"tls.${name}.verify_incoming"`, `there is no CA to verify by: set "tls.${name}.ca_file"`)
+  }
+  validateOutgoing(tls.internalRpc, faults)
+}
+
+/** Other servers are called with TLS only where there are a CA, a certificate and its key. */
+function validateOutgoing(rpc: TlsInterfaceConfig, faults: Faults): void {
+  if (!rpc.verifyOutgoing) return
+  const key = `"tls.internal_rpc.${rpc.verifyServerHostname ? 'verify_server_hostname' : 'verify_outgoing'}"`
+  if (rpc.caFile === '' && rpc.caPath === '') {
+    faults.conflict(key, 'there is no CA to verify by: set "tls.internal_rpc.ca_file"')
+  } else if (rpc.certFile === '' || rpc.keyFile === '') {
+    faults.warn(`${key} has no effect without "cert_file" and "key_file": other servers are called without TLS`)
   }
 }

@@ -16,13 +16,13 @@ import {
 } from './build-network.ts'
 import { buildStore } from './build-store.ts'
 import { buildTls } from './build-tls.ts'
-import type { Tree } from './decode.ts'
 import { checkBodies, serviceBodies } from './definitions.ts'
 import { buildConfigEntries } from './entries.ts'
 import type { ConfigProblems } from './errors.ts'
 import type { Machine } from './files.ts'
 import type { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
+import type { Tree } from './tree.ts'
 import { buildWatches } from './watches.ts'
 
 export interface BuildInput {
@@ -90,8 +90,8 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     serfWanAllowedCidrs: reader.strings('serf_wan_allowed_cidrs'),
     gossipLan: buildGossip(reader, 'gossip_lan'),
     gossipWan: buildGossip(reader, 'gossip_wan'),
-    reconnectTimeoutLanMs: reader.durationMs('reconnect_timeout'),
-    reconnectTimeoutWanMs: reader.durationMs('reconnect_timeout_wan'),
+    reconnectTimeoutLanMs: reader.timeoutMs('reconnect_timeout'),
+    reconnectTimeoutWanMs: reader.timeoutMs('reconnect_timeout_wan'),
     disableCoordinates: reader.bool('disable_coordinates'),
 
     startJoin: joinAddresses('start_join'),

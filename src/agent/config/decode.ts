@@ -5,32 +5,17 @@
  * meaning come later (merge.ts, build.ts).
  */
 import { parseDuration } from '#base'
-import { type ConfigProblems, configError } from './errors.ts'
+import { ConfigProblems, configError } from './errors.ts'
+import { mergeValue } from './merge.ts'
 import { type ConfigKind, findKey, type KeySpec, type KeyTable, nearestKey } from './spec.ts'
-import { positionOf, type TextObject, type TextValue } from './text.ts'
-
-/** A value after decoding: kinds are as the table says, `null` is gone. */
-export type TreeValue = string | number | boolean | TreeValue[] | Tree
-/** Settings as they are written, by their names; what they mean is decided when the configuration is built. */
-export interface Tree {
-  [key: string]: TreeValue
-}
+import { entriesOf, type TextObject, type TextValue } from './text.ts'
+import { setPlace, type Tree, type TreeValue } from './tree.ts'
 
 /** Deepest nesting in free-form values (`any`), for example options of a proxy. */
 const MAX_ANY_DEPTH = 50
 
-const places = new WeakMap<object, Map<string, string>>()
-
-/** Where a key of a tree came from: `server.hcl:3`, `flag -bind`; `its default` when nothing set it. */
-export function placeOf(tree: Tree, key: string): string {
-  return places.get(tree)?.get(key) ?? 'its default'
-}
-
-export function setPlace(tree: Tree, key: string, place: string): void {
-  const known = places.get(tree) ?? new Map<string, string>()
-  known.set(key, place)
-  places.set(tree, known)
-}
+/** Paths of services and checks, and of what is in them. */
+const DEFINITION = /^(services?|checks?)\b/
 
 export interface DecodeContext {
   readonly file: string
@@ -57,36 +42,53 @@ const EXPECTED: Readonly<Record<ConfigKind, string>> = {
 /** Decodes an object against a table. Faults go to `context.problems`; what is left is usable. */
 export function decodeTree(source: TextObject, table: KeyTable, context: DecodeContext, path = ''): Tree {
   const tree: Tree = {}
-  const inDefinition = /^(services?|checks?)\b/.test(path)
-  for (const [key, value] of Object.entries(source)) {
+  const earlierPlaces = new Map<string, string>()
+  for (const { key, value, position, isReplaced } of entriesOf(source)) {
     if (value === null || key.startsWith('//')) continue
-    const position = positionOf(source, key)
     const place = position ? `${context.file}:${position.line}` : context.file
-    const name = findKey(table, key, inDefinition)
+    const name = findKey(table, key, DEFINITION.test(path))
     const spec = name === undefined ? undefined : table[name]
     const fullKey = path === '' ? (name ?? key) : `${path}.${name ?? key}`
     if (name === undefined || !spec) {
       const nearest = nearestKey(table, key)
-      context.problems.add(configError('CONFIG_UNKNOWN_KEY', { key: fullKey, place, nearest }))
+      if (!isReplaced) context.problems.add(configError('CONFIG_UNKNOWN_KEY', { key: fullKey, place, nearest }))
       continue
     }
-    if (spec.status === 'known' && value !== spec.always?.value) noteUnused(fullKey, place, spec, context)
-    const decoded = decodeValue(
-      value,
-      spec,
-      { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) },
-      fullKey,
-    )
-    if (decoded === undefined) {
-      context.problems.add(
-        configError('CONFIG_WRONG_TYPE', { key: fullKey, place, expected: EXPECTED[spec.kind], got: nameOf(value) }),
-      )
-      continue
+    // Two checks or services are two things, of which no third may be made.
+    const merges = spec.kind === 'object' && !DEFINITION.test(fullKey)
+    const earlier = earlierPlaces.get(name)
+    earlierPlaces.set(name, place)
+    if (earlier !== undefined) {
+      const outcome = merges ? 'the two are merged' : 'only the second counts'
+      context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
-    tree[name] = decoded
+    if (isReplaced && !merges) continue
+    // A fault in a section that JSON itself would drop stops no server.
+    const problems = isReplaced ? new ConfigProblems() : context.problems
+    const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
+    if (isReplaced) context.warnings.push(...problems.messages)
+    if (decoded === undefined) continue
+    tree[name] = merges && earlier !== undefined ? mergeValue(tree[name], decoded) : decoded
     setPlace(tree, name, place)
   }
   return tree
+}
+
+/** The value of a known key; undefined, and a problem, when it is of another kind. */
+function decodeKey(
+  value: TextValue,
+  spec: KeySpec,
+  context: DecodeContext,
+  key: string,
+  place: string,
+): TreeValue | undefined {
+  if (spec.status === 'known' && value !== spec.always?.value) noteUnused(key, place, spec, context)
+  const decoded = decodeValue(value, spec, { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) }, key)
+  if (decoded !== undefined) return decoded
+  // A token of digits without quotes is a number.
+  const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : nameOf(value)
+  context.problems.add(configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
+  return undefined
 }
 
 /** Warns that a key has no effect; it is an error where something would stay open that the key should restrict. */

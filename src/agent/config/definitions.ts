@@ -4,10 +4,11 @@
  * A definition from a file and one from `/v1/agent/service/register` so take the same path from here on. Key names
  * become Consul's JSON names; what belongs to the user (`meta`, headers, options of a proxy) keeps its keys.
  */
-import { placeOf, type Tree, type TreeValue } from './decode.ts'
+
 import { type ConfigProblems, configError } from './errors.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
+import { placeOf, type Tree, type TreeValue } from './tree.ts'
 
 /** A value in the definition of a service or check, as JSON has it. */
 export type DefinitionValue =

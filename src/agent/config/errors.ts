@@ -60,12 +60,16 @@ export class ConfigProblems {
     this.#problems.push(problem)
   }
 
+  get messages(): string[] {
+    return this.#problems.map((problem) => problem.message)
+  }
+
   /** @throws HanseError the one problem, or CONFIG_SEVERAL; nothing when there is none */
   throwAny(): void {
     const [first] = this.#problems
     if (!first) return
     if (this.#problems.length === 1) throw first
-    const problems = this.#problems.map((problem) => problem.message)
+    const problems = this.messages
     throw configError('CONFIG_SEVERAL', { count: problems.length, problems })
   }
 }

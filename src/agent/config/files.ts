@@ -8,7 +8,7 @@ import { codeOf, messageOf } from '#base'
 import { parseHcl, parseJson, textOf } from '#codec'
 import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
-import { notePlace, type TextObject, type TextValue } from './text.ts'
+import { notePlace, noteRepeat, type TextObject, type TextValue } from './text.ts'
 
 /** Most files that one directory may hold. */
 const MAX_DIRECTORY_FILES = 10_000
@@ -77,13 +77,14 @@ export interface ParsedSource {
  */
 export function readSources(sources: readonly ConfigSource[], format: 'json' | 'hcl' | undefined): ParsedSource[] {
   return sources.flatMap((source) => {
-    if (source.type === 'text')
-      return [{ name: source.name, value: parseHcl(source.text, { file: source.name, notePlace }) }]
+    if (source.type === 'text') return [{ name: source.name, value: parseHcl(source.text, textSource(source.name)) }]
     const isDirectory = onDisk(source.path, () => statSync(source.path).isDirectory())
     const files = isDirectory ? directoryFiles(source.path, format) : [source.path]
     return files.flatMap((file) => readOne(file, format))
   })
 }
+
+const textSource = (file: string) => ({ file, notePlace, noteRepeat, holdsSecrets: true })
 
 function directoryFiles(path: string, format: string | undefined): string[] {
   const entries = onDisk(path, () => readdirSync(path, { withFileTypes: true }))
@@ -104,9 +105,9 @@ function readOne(file: string, format: 'json' | 'hcl' | undefined): ParsedSource
   const kind = format ?? extname(file).slice(1).toLowerCase()
   if (kind !== 'json' && kind !== 'hcl') throw configError('CONFIG_FILE_FORMAT', { file })
   const text = readText(file)
-  if (kind === 'hcl') return [{ name: file, value: parseHcl(text, { file, notePlace }) }]
-  if (text.trim() === '') return []
-  const value = parseJson(text, { file, notePlace })
+  if (kind === 'hcl') return [{ name: file, value: parseHcl(text, textSource(file)) }]
+  if (text.trim() === '') return [{ name: file, value: {} }]
+  const value = parseJson(text, textSource(file))
   if (!isObject(value)) throw configError('CONFIG_FILE_UNREADABLE', { file, reason: 'expected a JSON object' })
   return [{ name: file, value }]
 }

@@ -35,7 +35,7 @@ const LISTENER_ADDRESSES: KeyTable = {
 
 const TLS_LISTENER: KeyTable = {
   ca_file: used('string', 'File with CA certificates, PEM', { reload: true }),
-  ca_path: used('string', 'Directory with CA certificates, PEM', { reload: true }),
+  ca_path: used('string', 'Directory with CA certificates, PEM, in files named `*.pem` or `*.crt`', { reload: true }),
   cert_file: used('string', 'File with the certificate, PEM', { reload: true }),
   key_file: used('string', 'File with the key, PEM', { reload: true }),
   verify_incoming: used('bool', 'Callers need a certificate of the CA', { default: false, reload: true }),

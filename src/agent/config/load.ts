@@ -6,8 +6,8 @@
  */
 
 import { buildConfig } from './build.ts'
-import { decodeTree, placeOf, setPlace, type Tree } from './decode.ts'
-import { ConfigProblems } from './errors.ts'
+import { type DecodeContext, decodeTree } from './decode.ts'
+import { ConfigProblems, configError } from './errors.ts'
 import { type Machine, readSources, readValue, thisMachine } from './files.ts'
 import { type ConfigSource, nested, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
@@ -15,6 +15,7 @@ import { mergeInto } from './merge.ts'
 import { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import type { TextObject } from './text.ts'
+import { placeOf, setPlace, type Tree } from './tree.ts'
 import { validateConfig } from './validate.ts'
 import { validateDefinitions } from './validate-definitions.ts'
 
@@ -65,7 +66,9 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const problems = new ConfigProblems()
   const flags = parseAgentFlags(input.args ?? [])
   const before: ConfigSource[] = (input.paths ?? []).map((path) => ({ type: 'file', path }))
-  const parsed = readSources([...before, ...flags.sources, ...flags.fragments], flags.format ?? input.format)
+  const format = flags.format ?? input.format
+  const fromFiles = readSources([...before, ...flags.sources], format)
+  const parsed = [...fromFiles, ...readSources(flags.fragments, format)]
 
   const tree: Tree = {}
   if (flags.dev) mergeInto(tree, decodeTree(DEV_DEFAULTS, CONFIG_KEYS, { file: DEV_SOURCE, problems, warnings }))
@@ -73,8 +76,10 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
     mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: name, problems, warnings }))
   }
   for (const { key, path } of flags.valueFiles) {
-    const value = nested(key, readValue(path))
-    mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: path, problems, warnings }))
+    const text = readValue(path)
+    const context = { file: path, problems, warnings }
+    if (text === '') noteEmptyValue(key.join('.').toLowerCase(), context)
+    mergeInto(tree, decodeTree(nested(key, text), CONFIG_KEYS, context))
   }
   for (const { flag, value } of flags.settings) {
     mergeInto(tree, decodeTree(value, CONFIG_KEYS, { file: `flag -${flag}`, problems, warnings }))
@@ -86,11 +91,39 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   validateConfig({ config, reader, problems, warnings })
   validateDefinitions(config, problems, warnings)
   problems.throwAny()
-  const named = Object.values(config.tls).flatMap((tls) => [tls.caFile, tls.certFile, tls.keyFile])
   const read = [...before, ...flags.sources].flatMap((source) => (source.type === 'text' ? [] : [source.path]))
-  const files = new Set([...read, ...flags.valueFiles.map(({ path }) => path), ...named])
+  const files = new Set([
+    ...read,
+    ...fromFiles.map(({ name }) => name),
+    ...flags.valueFiles.map(({ path }) => path),
+    ...namedFiles(config),
+  ])
   files.delete('')
   return { config: deepFreeze(config), warnings, files: [...files] }
+}
+
+/** The certificates and keys that a reload reads. */
+function namedFiles({ tls, store }: RuntimeConfig): string[] {
+  const ofEtcd = store.kind === 'named-etcd' ? [store.caFile, store.certFile, store.keyFile] : []
+  return [...Object.values(tls).flatMap((each) => [each.caFile || each.caPath, each.certFile, each.keyFile]), ...ofEtcd]
+}
+
+const ANYBODY_BOOTSTRAPS = 'anybody could make the first management token'
+
+/** Keys whose absence opens something, with what it opens. Without any other token there are only fewer rights. */
+const OPEN_WITHOUT: ReadonlyMap<string, string> = new Map([
+  ['encrypt', 'gossip would not be encrypted'],
+  ['acl.tokens.initial_management', ANYBODY_BOOTSTRAPS],
+  ['acl.tokens.master', ANYBODY_BOOTSTRAPS],
+  ['acl_master_token', ANYBODY_BOOTSTRAPS],
+])
+
+/** An empty file of -value-file is mostly a secret that was not delivered. */
+function noteEmptyValue(key: string, { file, problems, warnings }: DecodeContext): void {
+  const opened = OPEN_WITHOUT.get(key)
+  if (opened === undefined) warnings.push(`Key "${key}" has no value: its file "${file}" is empty`)
+  else
+    problems.add(configError('CONFIG_INVALID_VALUE', { key, place: file, problem: `the file is empty, and ${opened}` }))
 }
 
 /** Wildcard addresses, by which nobody reaches a server. */

@@ -1,7 +1,7 @@
 /**
  * Trees of several sources → one: later scalars win, lists grow, objects merge. As Consul does with its files.
  */
-import { placeOf, setPlace, type Tree, type TreeValue } from './decode.ts'
+import { placeOf, setPlace, type Tree, type TreeValue } from './tree.ts'
 
 /** Merges `from` into `into`, which is changed. */
 export function mergeInto(into: Tree, from: Tree): void {
@@ -11,7 +11,8 @@ export function mergeInto(into: Tree, from: Tree): void {
   }
 }
 
-function mergeValue(before: TreeValue | undefined, value: TreeValue): TreeValue {
+/** What a key holds that is given again. */
+export function mergeValue(before: TreeValue | undefined, value: TreeValue): TreeValue {
   if (Array.isArray(value)) return Array.isArray(before) ? [...before, ...value] : [...value]
   if (typeof value !== 'object') return value
   const merged: Tree = {}

@@ -2,8 +2,8 @@
  * Typed reads from the merged tree, by path. What is not set has the default of the table of keys.
  */
 import { parseDuration } from '#base'
-import { placeOf, type Tree, type TreeValue } from './decode.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
+import { placeOf, type Tree, type TreeValue } from './tree.ts'
 
 /** The merged tree with reads by path (`tls.defaults.ca_file`). */
 export class TreeReader {
@@ -65,6 +65,12 @@ export class TreeReader {
   durationMs(path: string, otherwiseMs = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
     return typeof value === 'string' ? durationMs(value) : otherwiseMs
+  }
+
+  /** A duration in milliseconds for which zero and less stand for the default. */
+  timeoutMs(path: string): number {
+    const given = this.durationMs(path)
+    return given > 0 ? given : Number(this.#default(path) ?? 0)
   }
 
   #default(path: string): KeySpec['default'] {

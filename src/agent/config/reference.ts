@@ -14,14 +14,25 @@ Consul's. \`hanse validate FILE\` checks a file without starting anything.
 
 - **Order**: defaults, \`-dev\`, files and directories as they are given (in a directory the \`.json\` and \`.hcl\` files by
   name), \`-hcl\`, flags. Where two set the same key, the later one wins; lists are joined and objects merged.
+- **A key twice in one file** (in JSON, or in two spellings such as \`acl\` and \`ACL\`) gets a warning with both lines. Sections
+  are merged as those of two files are; of lists, services, checks and single values the second counts.
 - **Unknown keys** are errors, with file, line and the nearest known key. Keys that Consul has and Hanse does not use are
   warnings; the last section lists them. All problems are reported at once.
 - **Durations** are text with a unit: \`"500ms"\`, \`"30s"\`, \`"1h30m"\`. Sizes are in bytes.
 - **Addresses** may be templates that find them on the machine: \`{{ GetInterfaceIP "eth0" }}\`, or
   \`{{ GetAllInterfaces | include "network" "10.0.0.0/8" | attr "address" }}\`.
-- **Secrets** can stay in files of their own: \`hanse agent -value-file encrypt=/run/secrets/gossip-key\`.
+- **Secrets** can stay in files of their own: \`hanse agent -value-file encrypt=/run/secrets/gossip-key\`. An empty
+  file is an error for \`encrypt\` and \`acl.tokens.initial_management\`, and a warning for other keys.
+- **CAs**: \`ca_file\` and \`ca_path\` are inherited from \`tls.defaults\` as a pair; where one section has both, the file counts.
+  A named CA must hold a certificate. \`verify_incoming\`, \`verify_outgoing\` and \`verify_server_hostname\` need a CA.
+- **Timeouts** of zero or less stand for the default in \`reconnect_timeout\`, \`reconnect_timeout_wan\`,
+  \`limits.rpc_handshake_timeout\` and \`limits.https_handshake_timeout\`, with a warning.
 - **Ports**: -1 turns a port off, 0 takes any free one. The server does not start when a port is taken.
 - **Reload**: keys with "yes" in this column are applied by \`hanse reload\` or SIGHUP; all others need a restart.
+  A reload that turns a \`verify_*\` setting off logs a warning.
+- **Automatic reload** (\`auto_reload_config\`) looks at the files every 2 s, and reloads when a change has rested for 0.5 s.
+  While a file that had content is empty it waits, and the log says so; \`hanse reload\` and SIGHUP take the empty file. A
+  writer that pauses in the middle of a file should write under another name and rename.
 - **"Old"** names the key of today for one that is still accepted. Values marked "(secret)" are hidden wherever the
   configuration is shown.
 `

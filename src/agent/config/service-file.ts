@@ -1,13 +1,14 @@
 /**
  * The services of configuration files, as `hanse services register FILE` and `deregister FILE` take them.
  */
-import { decodeTree, placeOf, type Tree } from './decode.ts'
+import { decodeTree } from './decode.ts'
 import { type ServiceDefinitionBody, serviceBodies } from './definitions.ts'
 import { ConfigProblems } from './errors.ts'
 import { readSources } from './files.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeInto } from './merge.ts'
 import type { KeyTable } from './spec.ts'
+import { placeOf, type Tree } from './tree.ts'
 
 /** Other settings are not checked, so that the configuration of a client agent can be used as it is. */
 const FILE_KEYS: KeyTable = Object.fromEntries(

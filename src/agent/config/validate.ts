@@ -42,6 +42,7 @@ export function validateConfig(rules: Rules): void {
   validateTls(rules.config, rules.reader, {
     invalid: (key, problem) => invalid(rules, key, problem),
     conflict: (keys, problem) => conflict(rules, keys, problem),
+    warn: (line) => rules.warnings.push(line),
   })
   validateAutoEncrypt(rules)
   validateAddressLists(rules)
@@ -314,6 +315,14 @@ const AT_LEAST: Readonly<Record<string, number>> = {
 const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
 
+/** Timeouts that would end everything at once at zero, which people write for "the default". */
+const TIMEOUTS = [
+  'limits.https_handshake_timeout',
+  'limits.rpc_handshake_timeout',
+  'reconnect_timeout',
+  'reconnect_timeout_wan',
+] as const
+
 /** The main thread cannot feed more. */
 const MOST_READER_THREADS = 64
 
@@ -339,6 +348,10 @@ function validateValues(rules: Rules): void {
   for (const key of INTERVALS) {
     if (reader.durationMs(key, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
       invalid(rules, key, `it is below ${MIN_INTERVAL_MS}ms`)
+  }
+  for (const key of TIMEOUTS) {
+    if (reader.durationMs(key) > 0) continue
+    warnings.push(`"${key}" at ${reader.place(key)} is not above 0: its default is in force`)
   }
   if (config.limits.kvMaxValueBytes > kvs.MOST_VALUE_BYTES) {
     const place = reader.place('limits.kv_max_value_size')

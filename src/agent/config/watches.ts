@@ -4,10 +4,10 @@
  */
 import { messageOf } from '#base'
 import { type HttpHandler, questionOf, type ScriptHandler, type WatchParameters } from '#watch'
-import { placeOf, type Tree } from './decode.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import { WATCH_KEYS } from './keys-watches.ts'
 import { TreeReader } from './read.ts'
+import { placeOf, type Tree } from './tree.ts'
 
 /** Most watches of a configuration: each holds a connection to this agent. */
 export const MAX_WATCHES = 64

@@ -1,0 +1,109 @@
+/**
+ * Slips in a configuration that would leave a server open, unusable, or with a secret in its log.
+ */
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { messageOf } from '#base'
+import { verificationsEnded } from '../reload.ts'
+import { separateFlags } from './flags.ts'
+import { loadConfig } from './load.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'hanse-pitfalls-'))
+after(() => rmSync(folder, { recursive: true }))
+
+function file(name: string, text: string): string {
+  const path = join(folder, name)
+  writeFileSync(path, text)
+  return path
+}
+
+const load = (...args: string[]) => loadConfig({ args: ['-server', '-data-dir=/d', '-bind=127.0.0.1', ...args] })
+const hcl = (text: string) => load('-hcl', text)
+const json = (text: string) => load('-config-file', file('c.json', text))
+
+test('an empty -value-file is refused where that opens something, and is a warning elsewhere', () => {
+  const empty = file('empty', '\n')
+  for (const key of ['encrypt', 'ENCRYPT', 'acl.tokens.initial_management', 'acl.tokens.master', 'acl_master_token']) {
+    assert.throws(() => load(`-value-file=${key}=${empty}`), /the file is empty, and /, key)
+  }
+  assert.match(load(`-value-file=acl.tokens.replication=${empty}`).warnings.join(), /replication" has no value/)
+})
+
+test('a section that one file has twice is merged, with a warning that names both lines', () => {
+  for (const { config, warnings } of [
+    json('{"acl":{"enabled":true,"default_policy":"deny"},\n"acl":{"tokens":{"dns":"x"}}}'),
+    hcl('acl { enabled = true default_policy = "deny" }\nACL { tokens { dns = "x" } }'),
+  ]) {
+    assert.deepEqual([config.acl.enabled, config.acl.defaultPolicy, config.acl.tokens], [true, 'deny', { dns: 'x' }])
+    assert.match(warnings.join(), /Key "acl" is given at .*:1 and again at .*:2: the two are merged/)
+  }
+})
+
+test('harmless repeats stop no server, and join neither lists nor checks', () => {
+  const { config, warnings } =
+    json(`{"//":"a","//":"b","ports":{"htp":1},"ports":{"http":1},"node_name":5,"node_name":"n",
+    "recursors":["10.0.0.1"],"recursors":["10.0.0.2"],
+    "service":{"name":"web","check":{"ttl":"5s"},"check":{"tcp":"127.0.0.1:1","interval":"5s"}}}`)
+  assert.deepEqual([config.ports.http, config.nodeName, config.recursors], [1, 'n', ['10.0.0.2']])
+  assert.match(warnings.join(), /"ports\.htp".*no such key/)
+  assert.match(warnings.join(), /"service\.check" is given at .*only the second counts/)
+})
+
+test('verifying called servers needs a CA, and says so where it lacks a certificate', () => {
+  for (const key of ['verify_outgoing', 'verify_server_hostname']) {
+    assert.throws(() => hcl(`tls { defaults { ${key} = true } }`), new RegExp(`${key}": there is no CA to verify by`))
+  }
+  assert.match(hcl('verify_outgoing = true ca_file = "/ca"').warnings.join(), /called without TLS/)
+})
+
+test('ca_file and ca_path are inherited as a pair', () => {
+  const { tls } = hcl(
+    'tls { defaults { ca_file = "/all" } internal_rpc { ca_path = "/own" } https { ca_path = "" } }',
+  ).config
+  assert.deepEqual([tls.internalRpc.caFile, tls.internalRpc.caPath], ['', '/own'])
+  assert.deepEqual([tls.https.caFile, tls.grpc.caFile], ['/all', '/all'])
+})
+
+test('timeouts of zero or less stand for their defaults', () => {
+  const { config, warnings } = hcl(`reconnect_timeout = "0s" reconnect_timeout_wan = "-1s"
+    limits { rpc_handshake_timeout = "0s" https_handshake_timeout = "0s" }`)
+  assert.deepEqual(config, load().config)
+  assert.equal(warnings.filter((line) => line.endsWith('its default is in force')).length, 4)
+})
+
+test('no error shows a secret that was written wrongly', () => {
+  for (const args of [
+    ['-hcl', 'encrypt = s98989'],
+    ['-hcl', 'encrypt = 098989'],
+    ['-hcl', 'acl_token = 98989'],
+    ['-hcl', 'acl { tokens { default = 1s98989 } }'],
+    ['-encrypt=', 's98989'],
+    separateFlags(['-encrypt=', 's98989', folder], existsSync).flags,
+    ['-value-file', 's98989'],
+    ['-hcl', 'store { etcd { endpoints = ["https://root:s98989/x@y@10.0.0.1:2379"] } }'],
+  ]) {
+    assert.throws(
+      () => load(...args),
+      (error) => !messageOf(error).includes('98989'),
+      args.join(' '),
+    )
+  }
+  assert.deepEqual(separateFlags(['-encrypt=', folder], existsSync).rest, [folder])
+})
+
+test('the files to follow include ca_path and those of a named etcd', () => {
+  const { files } = hcl(`tls { defaults { ca_path = "/cas" } }
+    store { etcd { endpoints = ["https://127.0.0.1:2379"] ca_file = "/a" cert_file = "/b" key_file = "/c" } }`)
+  assert.deepEqual(files, ['/cas', '/a', '/b', '/c'])
+})
+
+test('verificationsEnded() names what a reload turns off, and not what it turns on', () => {
+  const strict = hcl('tls { internal_rpc { ca_file = "/ca" verify_incoming = true verify_outgoing = true } }').config
+  const open = load().config
+  const ended = ['tls.internal_rpc.verify_incoming', 'tls.internal_rpc.verify_outgoing']
+  assert.deepEqual(verificationsEnded(strict, open), ended)
+  assert.deepEqual(verificationsEnded(open, strict), [])
+})
