@@ -22,11 +22,11 @@ const neighbour = (name: string, datacenter: string, health: Health, pair: Pair)
 
 /** A service among those that call it and those that it calls. */
 export const CALLS = {
-  callers: [neighbour('mobile', 'dc2', 'passing', { source: 'mobile', destination: 'web' })],
+  callers: [neighbour('mobile', 'dc2', 'passing', { source: 'mobile', sourceDatacenter: 'dc2', destination: 'web' })],
   upstreams: [
-    neighbour('basket', 'dc1', 'critical', { source: 'web', destination: 'basket' }),
-    neighbour('payments', 'dc2', 'warning', { source: 'web', destination: 'payments' }),
-    neighbour(LONG, 'dc2', 'unknown', { source: 'web', destination: LONG }),
+    neighbour('basket', 'dc1', 'critical', { source: 'web', sourceDatacenter: 'dc1', destination: 'basket' }),
+    neighbour('payments', 'dc2', 'warning', { source: 'web', sourceDatacenter: 'dc1', destination: 'payments' }),
+    neighbour(LONG, 'dc2', 'unknown', { source: 'web', sourceDatacenter: 'dc1', destination: LONG }),
   ],
   decide: ({ destination }: Pair): Decision => ({
     verdict: destination === 'payments' ? 'denied' : destination === LONG ? 'unknown' : 'allowed',

@@ -100,8 +100,11 @@ test('a service is drawn with its calls in all datacenters, and a call is denied
   await assertUsable(page, 'the topology of a service')
   await button(page, 'web calls checkout: allowed. Change it').focus()
   await page.keyboard.press('Enter')
-  await page.getByText('It is allowed by an intention for these two services.').waitFor()
+  await page
+    .getByText('It is allowed by the intention web → checkout, which is about callers of all datacenters.')
+    .waitFor()
   await assertUsable(page, 'the window of a call')
+  await page.getByRole('radio', { name: 'web of all datacenters' }).check()
   await page.getByRole('radio', { name: 'denied' }).check()
   await page.keyboard.press('Enter')
   await button(page, 'web calls checkout: denied. Change it').waitFor()
@@ -112,6 +115,7 @@ test('a service is drawn with its calls in all datacenters, and a call is denied
   await button(page, 'web calls checkout: denied. Change it').click()
   const closed = { Action: 'deny', Description: 'Closed' }
   await federation.client.json('PUT', '/v1/connect/intentions/exact', { query, body: closed })
+  await page.getByRole('radio', { name: 'web of all datacenters' }).check()
   await page.getByRole('radio', { name: 'allowed' }).check()
   await button(page, 'Save').click()
   await page.getByText('somebody else has changed this since you began').waitFor()

@@ -2,6 +2,7 @@
  * The question that intentions are read for: may one service call another?
  */
 import { useEffect, useState } from 'preact/hooks'
+import { useDatacenters } from '../federation/federation.ts'
 import { address, setParameter } from '../parts/address.ts'
 import { Mark } from '../parts/health.tsx'
 import { type Decision, type Pair, useDecisions } from './decisions.ts'
@@ -11,18 +12,21 @@ import { ServiceNames } from './intention-fields.tsx'
 /** The server is asked when the typing pauses. */
 const PAUSE_MS = 300
 
-/** Asks for two services, and says whether one may call the other and what decides it. The address keeps the question. */
+/** Asks for two services and where the caller is, and says whether one may call the other and what decides it. The address keeps the question. */
 export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
   const { query } = address.value
   const [source, destination] = [query.get('from') ?? '', query.get('to') ?? '']
-  const [settled, setSettled] = useState<Pair>({ source, destination })
+  const sourceDatacenter = query.get('of') || datacenter
+  const datacenters = [...new Set([...useDatacenters(), sourceDatacenter])]
+  const [settled, setSettled] = useState({ source, destination })
   const [isUsed, setUsed] = useState(false)
   useEffect(() => {
     const timer = setTimeout(() => setSettled({ source, destination }), PAUSE_MS)
     return () => clearTimeout(timer)
   }, [source, destination])
   const isWhole = settled.source !== '' && settled.destination !== ''
-  const decide = useDecisions(datacenter, isWhole ? [settled] : [])
+  const pair: Pair = { ...settled, sourceDatacenter }
+  const decide = useDecisions(datacenter, isWhole ? [pair] : [])
   const isSettled = settled.source === source && settled.destination === destination
   const field = (word: string, name: string, label: string, value: string) => (
     <span class="part">
@@ -42,10 +46,24 @@ export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
     <div class="card">
       <div class="question" onFocusIn={() => setUsed(true)} onFocusOut={() => setUsed(false)}>
         {field('May', 'from', 'The service that calls', source)}
+        {datacenters.length > 1 && (
+          <>
+            <span>of</span>
+            <select
+              aria-label="The datacenter that it calls from"
+              value={sourceDatacenter}
+              onChange={({ currentTarget }) => setParameter('of', currentTarget.value)}
+            >
+              {datacenters.map((name) => (
+                <option key={name} value={name}>
+                  {name}
+                </option>
+              ))}
+            </select>
+          </>
+        )}
         {field('call', 'to', 'The service that is called', destination)}
-        <span role="status">
-          {isWhole && isSettled && <Verdict datacenter={datacenter} decision={decide(settled)} />}
-        </span>
+        <span role="status">{isWhole && isSettled && <Verdict datacenter={datacenter} decision={decide(pair)} />}</span>
       </div>
       {isUsed && <ServiceNames />}
     </div>

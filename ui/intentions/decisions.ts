@@ -6,10 +6,13 @@ import { isOfKubernetes } from '../parts/kubernetes.tsx'
 import type { Intention } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
+import { holdsFrom, isSameName } from './intention.ts'
 
-/** A call from a service of this datacenter to another one. */
+/** A call from a service of one datacenter to another service, wherever that runs. */
 export interface Pair {
   readonly source: string
+  /** Where the call begins, which need not be the datacenter of the page. */
+  readonly sourceDatacenter: string
   readonly destination: string
 }
 
@@ -31,25 +34,40 @@ export function useDecisions(datacenter: string, pairs: readonly Pair[]): (pair:
   const { value, error } = useLive<Readonly<Record<string, readonly Intention[]>>>(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
-  // They are ordered: the first that fits is the most exact one.
-  const find = ({ source, destination }: Pair) =>
-    value?.[destination]?.find(
-      ({ SourceName, SourceDatacenter }) =>
-        (SourceName === source || SourceName === '*') && (!SourceDatacenter || SourceDatacenter === datacenter),
-    )
+  const find = (pair: Pair) => decisive(value?.[pair.destination] ?? [], pair)
   const undecided = value && pairs.find((pair) => find(pair) === undefined)
   const { value: byDefault } = useLive<{ readonly Allowed: boolean }>(
-    undecided && withQuery('/v1/connect/intentions/check', { ...undecided, dc: datacenter }),
+    undecided &&
+      withQuery('/v1/connect/intentions/check', {
+        source: undecided.source,
+        'source-datacenter': undecided.sourceDatacenter,
+        destination: undecided.destination,
+        dc: datacenter,
+      }),
   )
   return (pair) => {
     const intention = find(pair)
     const managed = value?.[pair.destination]?.find(
-      ({ DestinationName, Meta }) => DestinationName === pair.destination && isOfKubernetes(Meta),
+      ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isOfKubernetes(Meta),
     )
     if (intention !== undefined) return { verdict: verdictOf(intention), intention, managed }
     if (value === undefined || byDefault === undefined) return { verdict: error === undefined ? 'asking' : 'unknown' }
     return { verdict: byDefault.Allowed ? 'allowed' : 'denied', managed }
   }
+}
+
+/** The intention that decides a call, chosen as the server chooses it from those of the called service. */
+function decisive(intentions: readonly Intention[], { source, sourceDatacenter }: Pair): Intention | undefined {
+  const fitting = intentions
+    .filter(({ SourceName, SourcePeer }) => !SourcePeer && (SourceName === '*' || isSameName(SourceName, source)))
+    .filter((each) => holdsFrom(each, sourceDatacenter))
+  // They are ordered, the most exact first. An older entry may have a caller in two spellings: the stricter one counts.
+  const [first] = fitting
+  const equals = fitting.filter(
+    ({ Precedence, SourceDatacenter }) =>
+      Precedence === first?.Precedence && SourceDatacenter === first.SourceDatacenter,
+  )
+  return equals.find(({ Action }) => Action === 'deny') ?? equals.find(({ Action }) => !Action) ?? first
 }
 
 function verdictOf({ Action }: Intention): Verdict {

@@ -58,7 +58,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
   const { draft } = edit
   const [said, setSaid] = useState('')
   const [isDeleting, setDeleting] = useState(false)
-  const { source, destination } = draft
+  const { source, sourceDatacenter, destination } = draft
   const mayWrite = useMay({ datacenter, right: 'intention:write', on: destination })
   const isManaged = isOfKubernetes(intention.Meta)
   const all = pathTo(datacenter, 'intentions')
@@ -115,8 +115,8 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
           onClose={() => setDeleting(false)}
         >
           <p>
-            Calls from <bdi>{nameOf(source)}</bdi> to <bdi>{nameOf(destination)}</bdi> are then judged by the next one
-            that fits, or by the default policy.
+            Calls from <bdi>{callersOf({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
+            <bdi>{nameOf(destination)}</bdi> are then judged by the next one that fits, or by the default policy.
           </p>
         </Dialog>
       )}

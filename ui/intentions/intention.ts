@@ -77,8 +77,21 @@ export function bodyOf(draft: IntentionDraft): object {
   return { ...what, ...where, Description, SourceType: 'consul' }
 }
 
+/** Names that differ in case only are one to the server. */
+export function isSameName(one: string, other: string): boolean {
+  return one.toLowerCase() === other.toLowerCase()
+}
+
+/** Whether an intention is about callers of a datacenter: it names that one, or none. */
+export function holdsFrom({ SourceDatacenter }: Intention, datacenter: string): boolean {
+  return !SourceDatacenter || isSameName(SourceDatacenter, datacenter)
+}
+
 /** Whom people call the callers of an intention. */
-export function callersOf({ SourceName, SourceDatacenter }: Intention): string {
+export function callersOf({
+  SourceName,
+  SourceDatacenter,
+}: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): string {
   return SourceDatacenter ? `${nameOf(SourceName)} of ${SourceDatacenter}` : nameOf(SourceName)
 }
 

@@ -138,6 +138,8 @@ export interface Intention {
   readonly SourceName: string
   /** The datacenter that the callers are in; absent for callers of all. */
   readonly SourceDatacenter?: string
+  /** Set where the callers are of a peer, and so no services of this federation. */
+  readonly SourcePeer?: string
   readonly DestinationName: string
   /** Empty where requests are judged one by one. */
   readonly Action?: string

@@ -2,6 +2,7 @@
  * The intentions that a service is judged by: who may call it, and whom it may call.
  */
 
+import { holdsFrom } from '../intentions/intention.ts'
 import { IntentionRow } from '../intentions/intentions-page.tsx'
 import { goTo, pathTo } from '../parts/address.ts'
 import { Answer } from '../parts/parts.tsx'
@@ -53,19 +54,22 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   const live = useLive<Readonly<Record<string, readonly Intention[]>>>(
     withQuery(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
   )
+  // An intention about callers of another datacenter says nothing of the calls that begin in this one.
+  const fitting = (found: Readonly<Record<string, readonly Intention[]>>) =>
+    (found[service] ?? []).filter((each) => by === 'destination' || holdsFrom(each, datacenter))
   return (
     <section>
       <h2>{title}</h2>
       <Answer
         live={live}
         needs={`intention:read on ${service}`}
-        isEmpty={(found) => (found[service] ?? []).length === 0}
+        isEmpty={(found) => fitting(found).length === 0}
         empty={<p class="soft">{none}</p>}
       >
         {(found) => (
           <Rows
             label={title}
-            items={found[service] ?? []}
+            items={fitting(found)}
             keyOf={({ SourceName, SourceDatacenter = '', DestinationName }) =>
               `${SourceName} ${DestinationName} ${SourceDatacenter}`
             }

@@ -10,7 +10,7 @@ import { type Health, healthOf, Mark, worstFirst } from '../parts/health.tsx'
 import { Answer, Notice } from '../parts/parts.tsx'
 import type { ServiceSummary } from '../server/answers.ts'
 import { type Live, useLives } from '../server/live.ts'
-import { EdgeIntention } from './edge-intention.tsx'
+import { callInWords, EdgeIntention } from './edge-intention.tsx'
 
 /** A service as calls name it. */
 interface ServiceRef {
@@ -77,8 +77,12 @@ function Calls({ datacenter, service, near }: CallsProps) {
     const found = all.find((each) => each.datacenter === where && each.name === name)
     return { name, datacenter: where, pair, health: found === undefined ? 'unknown' : healthOf(found.summary) }
   }
-  const callers = calling.map((caller) => neighbour(caller, { source: caller.name, destination: service }))
-  const upstreams = called.map((callee) => neighbour(callee, { source: service, destination: callee.name }))
+  const callers = calling.map((caller) =>
+    neighbour(caller, { source: caller.name, sourceDatacenter: caller.datacenter, destination: service }),
+  )
+  const upstreams = called.map((callee) =>
+    neighbour(callee, { source: service, sourceDatacenter: datacenter, destination: callee.name }),
+  )
   const decide = useDecisions(
     datacenter,
     [...callers, ...upstreams].map(({ pair }) => pair),
@@ -220,7 +224,7 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
               <button
                 type="button"
                 class={`badge ${LOOKS[verdict]}`}
-                aria-label={`${pair.source} calls ${pair.destination}: ${verdict}. Change it`}
+                aria-label={`${callInWords(pair, datacenter)}: ${verdict}. Change it`}
                 onClick={() => onEdit(pair)}
               >
                 {verdict === 'asking' ? '…' : verdict}
