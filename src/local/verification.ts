@@ -15,6 +15,9 @@ const CALL_TIMEOUT_MS = 3_000
 const COMMAND_TIMEOUT_MS = 60_000
 const MAX_OUTPUT_BYTES = 1024 * 1024
 const POLL_MS = 50
+/** Commands end with the same status whatever went wrong, so only their words tell these cases from a failure. */
+const NO_INTENTION = /Intention not found/
+const INTENTION_EXISTS = /defines ".*" more than once/
 
 export interface VerifyOptions {
   readonly env: Readonly<Record<string, string | undefined>>
@@ -25,14 +28,15 @@ export interface VerifyOptions {
   readonly signal: AbortSignal
 }
 
+interface CommandEnd {
+  readonly code: number
+  readonly output: string
+}
+
 const wanNames = (plan: DatacenterPlan) => serversOf(plan).map(({ node }) => `${node}.${plan.name}`)
 
 /** Runs one command the way a user would, and gives what it printed. One that does not end is ended, and has failed. */
-async function command(
-  plan: DatacenterPlan,
-  args: readonly string[],
-  options: VerifyOptions,
-): Promise<{ code: number; output: string }> {
+async function command(plan: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandEnd> {
   const printed = new FirstBytes(MAX_OUTPUT_BYTES)
   const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS)
   const end = await runProgram({
@@ -112,28 +116,42 @@ async function callUntil(at: DatacenterPlan, wanted: 'answered' | 'refused', opt
   return met
 }
 
-async function shown(at: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<boolean> {
-  const { code, output } = await command(at, args, options)
-  options.print(`\n${at.name}$ hanse ${args.join(' ')}\n${output.trimEnd()}`)
-  return code === 0
+async function shown(at: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandEnd> {
+  const end = await command(at, args, options)
+  options.print(`\n${at.name}$ hanse ${args.join(' ')}\n${end.output.trimEnd()}`)
+  return end
 }
 
 /** A call to another datacenter: answered, refused after an intention that denies it, answered when that is removed. */
-async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
+export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
   const pair = [`hello-${at.name}`, `hello-${calledFrom(plan, at).name}`]
   const { denial } = filesOf(at)
-  // Left by a run that was interrupted between the two commands: its servers had stopped before it could be removed.
-  if (existsSync(denial)) await command(at, ['intention', 'delete', ...pair], options)
   const known = await command(at, ['intention', 'get', ...pair], options)
-  if (known.code === 0) {
+  if (known.code !== 0 && !NO_INTENTION.test(known.output)) {
+    options.print(`\nNOT AS EXPECTED: cannot tell whether you have an intention from ${pair.join(' to ')}`)
+    options.print(known.output.trimEnd())
+    return false
+  }
+  // Left by a run that was interrupted between the two commands: its servers had stopped before it could be removed.
+  const leftOver = existsSync(denial) && /^Action: +deny$/m.test(known.output)
+  if (leftOver && (await shown(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
+  // A note that stayed would make a later run delete what the user writes until then.
+  rmSync(denial, { force: true })
+  if (known.code === 0 && !leftOver) {
     options.print(`\nThe call from ${pair.join(' to ')} is left alone: you have an intention for it.`)
     return true
   }
   if (!(await callUntil(at, 'answered', options))) return false
   writeFileSync(denial, '')
-  const denied =
-    (await shown(at, ['intention', 'create', '-deny', ...pair], options)) && (await callUntil(at, 'refused', options))
-  if (!(await shown(at, ['intention', 'delete', ...pair], options))) return false
+  const created = await shown(at, ['intention', 'create', '-deny', ...pair], options)
+  if (created.code !== 0 && INTENTION_EXISTS.test(created.output)) {
+    // The user has written one meanwhile.
+    rmSync(denial)
+    return false
+  }
+  const denied = created.code === 0 && (await callUntil(at, 'refused', options))
+  const deleted = await shown(at, ['intention', 'delete', ...pair], options)
+  if (deleted.code !== 0) return false
   rmSync(denial)
   return denied && (await callUntil(at, 'answered', options))
 }

@@ -1,0 +1,43 @@
+/** The verification of a call, against an agent that fails: the user's own intention must outlast it. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { filesOf } from './datacenter-files.ts'
+import { makePlan } from './plan.ts'
+import { verifyCall } from './verification.ts'
+
+for (const [when, status, words] of [
+  ['it cannot be looked up', 500, 'rpc error'],
+  ['it was written after the look-up', 404, 'Intention not found'],
+] as const) {
+  test(`verifyCall() does not delete the user's intention when ${when}`, async (t) => {
+    const methods: unknown[] = []
+    const agent = createServer(({ method, url }, response) => {
+      methods.push(method)
+      if (method === 'POST') response.writeHead(500).end('Sources[1] defines "hello-dc1" more than once')
+      else if (method === 'GET' && url?.includes('/exact')) response.writeHead(status).end(words)
+      else response.end('{"Allowed":true}')
+    }).listen(0, '127.0.0.1')
+    await once(agent, 'listening')
+    const directory = mkdtempSync(join(tmpdir(), 'hanse-verify-'))
+    t.after(() => {
+      agent.close()
+      rmSync(directory, { recursive: true })
+    })
+    const address = agent.address()
+    const safeguards = { acls: false, gossipEncryption: false }
+    const plan = await makePlan(directory, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
+    const [first] = plan.datacenters
+    assert.ok(first && typeof address === 'object' && address)
+    const at = { ...first, directory, ports: { ...first.ports, http: address.port, upstream: address.port } }
+    const options = { env: process.env, print() {}, tokenFile: undefined, signal: t.signal }
+    assert.equal(await verifyCall(plan, at, options), false)
+    assert.equal(methods.includes('DELETE'), false)
+    assert.equal(methods.includes('POST'), status === 404)
+    assert.equal(existsSync(filesOf(at).denial), false, 'a later run would delete it')
+  })
+}
