@@ -127,6 +127,26 @@ test('a member that was removed is not started again, also where it does not end
   assert.ok(!existsSync(pidFile))
 })
 
+test('a member is not taken for removed by words that it repeats of a stranger', async (context) => {
+  const error = 'unsupported application protocols ([the member has been permanently removed from the cluster])'
+  const line = JSON.stringify({ level: 'warn', msg: 'rejected connection on client endpoint', error })
+  const { process, said } = member(context, `echo '${line}'`, () => assert.fail('it counts as removed'))
+  await process.start()
+  await eventually('it is started again', () => assert.match(said.join('\n'), /was started again/))
+})
+
+for (const file of ['etcd.pid', 'etcd.log']) {
+  test(`a member is started again after ${file} could not be written for a while`, async (context) => {
+    const { process, said, folder } = member(context, 'exit 1')
+    await process.start()
+    rmSync(join(folder, file))
+    mkdirSync(join(folder, file))
+    await eventually('a start has failed', () => assert.match(said.join('\n'), /could not be started/))
+    rmSync(join(folder, file), { recursive: true })
+    await eventually('it is started again', () => assert.match(said.join('\n'), /was started again/))
+  })
+}
+
 test('stop() while it waits for the next start leaves nothing running', async (context) => {
   const { process, said, folder } = member(context, 'echo x >> "$(dirname "$0")/starts"; exit 1')
   await process.start()

@@ -26,8 +26,8 @@ const REMOVED_MS = 2_000
 const MAX_LAST_LINES = 5
 /** Deaths in a row after which one that never worked is given up. */
 const MAX_FIRST_DEATHS = 5
-/** The message of etcd when the other members have removed it. */
-const REMOVED = /the member has been permanently removed/
+/** What etcd says when the other members have removed it. It counts only whole: other lines repeat what strangers have sent. */
+const REMOVED = 'server error: the member has been permanently removed from the cluster'
 
 /** `signal` ends the start. */
 export interface EtcdMemberDependencies {
@@ -98,7 +98,7 @@ export class EtcdMemberProcess {
   }
 
   #launch(): void {
-    const { clock } = this.#dependencies
+    const { clock, log } = this.#dependencies
     const { binary, dataDir } = this.#options
     this.#launched = true
     this.#startedMs = clock.nowMs()
@@ -113,9 +113,6 @@ export class EtcdMemberProcess {
     this.#child = child
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#gone = promise
-    if (child.pid !== undefined) notePid(this.#pidFile, child.pid)
-    if (this.#restarts.failures > 0)
-      this.#dependencies.log.info('etcd beside this server was started again', { pid: child.pid })
     const onEnd = (how: string) => {
       if (this.#child !== child) return
       this.#child = undefined
@@ -125,13 +122,32 @@ export class EtcdMemberProcess {
     }
     child.once('error', (error) => onEnd(messageOf(error)))
     child.once('exit', (code, signal) => onEnd(signal === null ? `exit code ${code}` : `signal ${signal}`))
+    if (child.pid === undefined) return
+    try {
+      notePid(this.#pidFile, child.pid)
+    } catch (error) {
+      // The next server could not find a member that is not noted.
+      child.kill('SIGKILL')
+      throw error
+    }
+    if (this.#restarts.failures > 0) log.info('etcd beside this server was started again', { pid: child.pid })
+  }
+
+  /** A start that fails, as on a full disk, counts as one more death. */
+  #launchAgain(): void {
+    try {
+      this.#launch()
+    } catch (error) {
+      this.#dependencies.log.error('etcd beside this server could not be started', { error: messageOf(error) })
+      if (this.#child === undefined) this.#ended(messageOf(error))
+    }
   }
 
   #said(line: string): void {
     const { level, text } = parseLogLine(line)
     this.#lastLines = [...this.#lastLines, text].slice(-MAX_LAST_LINES)
     this.#dependencies.log[level](text)
-    if (this.#removed || !REMOVED.test(text)) return
+    if (this.#removed || text !== REMOVED) return
     this.#removed = true
     const child = this.#child
     this.#dependencies.clock.after(REMOVED_MS, () => child?.kill('SIGKILL'))
@@ -151,7 +167,7 @@ export class EtcdMemberProcess {
       dataDir: this.#options.dataDir,
       last: this.lastWords,
     })
-    this.#restart = clock.after(this.#restarts.nextMs(), () => this.#launch())
+    this.#restart = clock.after(this.#restarts.nextMs(), () => this.#launchAgain())
   }
 
   /** Ends it; with `destroy` its data is removed as well: the other members have it. */
