@@ -109,6 +109,19 @@ test('a server with the name of another one does not start, and takes nothing fr
   assert.ok(dc.server('s1').program.running)
 })
 
+test('a server that was replaced under its name takes nothing from its successor when it comes back', async (context) => {
+  const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
+  await dc.start(['s1', 's2', 's3'])
+  const [replaced, successor] = [dc.server('s3'), dc.server('s4')]
+  await replaced.program.stop('SIGTERM')
+  successor.start({ node_name: 's3' })
+  await successor.serves()
+  const before = await dc.members(['s1'])
+  assert.match(await replaced.refuses(), /Join etcd as "s3": another server of that name is alive, at "/)
+  assert.deepEqual(await dc.members(['s1']), before)
+  assert.ok(successor.program.running)
+})
+
 test('what the other members would not accept does not start', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1'])
   const s1 = dc.server('s1')

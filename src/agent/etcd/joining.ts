@@ -146,7 +146,7 @@ export interface StartedMember extends InitialMember {
   readonly isOver: () => boolean
 }
 
-/** Resolves with true when the member answers and votes, with false when it is over. @throws ETCD_ENDS */
+/** Resolves with true when the member answers and votes, with false when it is over. @throws ETCD_ENDS, ETCD_NAME_TAKEN */
 export async function becomeVoter(self: StartedMember, dependencies: JoiningDependencies): Promise<boolean> {
   const { peers, membership, clock, log, signal } = dependencies
   let toldMs = clock.nowMs()
@@ -160,6 +160,7 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
       if (members.some(({ name, peerUrl }) => name === self.name && peerUrl === self.peerUrl)) return true
     } catch (error) {
       signal.throwIfAborted()
+      if (agentError.is(error, 'ETCD_NAME_TAKEN')) throw error
       if (clock.nowMs() - toldMs >= SAY_MS) {
         toldMs = clock.nowMs()
         log.warn('etcd beside this server has no leader yet', {
@@ -188,6 +189,10 @@ async function takePlace(
   const members = await membership.list(call)
   const own = members.find((each) => each.name === name) ?? members.find(isNew)
   if (own && own.peerUrl !== peerUrl) {
+    // Another server may have taken this one's place and name. An old address may also still lead to our own member.
+    if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
+      throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
+    }
     log.info('this server has a new address, telling the other members of etcd', { was: own.peerUrl })
     await membership.update(own.id, peerUrl, call)
   }
