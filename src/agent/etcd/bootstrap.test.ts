@@ -20,16 +20,27 @@ class Server {
   said: EtcdCandidate
   decision: Decision | undefined
 
-  constructor(name: string, expect: number) {
+  readonly #mark: string
+
+  constructor(name: string, expect: number, mark = name) {
     this.name = name
+    this.#mark = mark
     let nonces = 0
-    this.bootstrap = new Bootstrap({ name, peerUrl: peerUrl(name) }, expect, () => `${name}-${++nonces}`)
+    this.bootstrap = new Bootstrap({ name, peerUrl: peerUrl(name), mark }, expect, () => `${name}-${++nonces}`)
     this.said = this.#candidate('waiting')
   }
 
   #candidate(phase: EtcdPhase, proposal = ''): EtcdCandidate {
     const { name } = this
-    return { name, phase, clientUrl: clientUrl(name), peerUrl: peerUrl(name), nonce: this.bootstrap.nonce, proposal }
+    return {
+      name,
+      phase,
+      clientUrl: clientUrl(name),
+      peerUrl: peerUrl(name),
+      nonce: this.bootstrap.nonce,
+      proposal,
+      mark: this.#mark,
+    }
   }
 
   look(others: readonly EtcdCandidate[]): Decision {
@@ -145,6 +156,7 @@ test('a server with data that is not ready yet keeps the others from bootstrappi
     peerUrl: peerUrl('s9'),
     nonce: '',
     proposal: '',
+    mark: '',
   }
   const servers = ['s1', 's2', 's3'].map((name) => new Server(name, 3))
   for (let round = 0; round < 5; round++) {
@@ -233,3 +245,14 @@ for (const { blindness, least } of [
     assert.ok(bootstrapped >= RUNS * least, `only ${bootstrapped} of ${RUNS} came together`)
   })
 }
+
+test('servers that begin anew in other data directories bootstrap another etcd, and with earlier releases the one that those do', () => {
+  const tokenWith = (...marks: string[]) => {
+    const servers = marks.map((mark, n) => new Server(`s${n}`, 3, mark))
+    settle(servers)
+    assert.equal(new Set(servers.map(tokenOf)).size, 1)
+    return servers.map(tokenOf)[0] ?? assert.fail('nobody bootstraps')
+  }
+  assert.notEqual(tokenWith('a', 'b', 'c'), tokenWith('a', 'b', 'd'))
+  assert.equal(tokenWith('a', 'b', ''), tokenWith('', '', ''))
+})

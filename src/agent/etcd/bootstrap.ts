@@ -26,6 +26,9 @@ export interface InitialMember {
   readonly peerUrl: string
 }
 
+/** The same with what tells its data directory from others that it has had. */
+export type MarkedMember = InitialMember & Pick<EtcdCandidate, 'mark'>
+
 /** What a server does next: it waits, bootstraps etcd with others, or joins an etcd that runs. */
 export type Decision =
   /**
@@ -46,7 +49,7 @@ interface Proposal {
 
 /** Decides, from what all servers tell by gossip, who bootstraps etcd. */
 export class Bootstrap {
-  readonly #self: InitialMember
+  readonly #self: MarkedMember
   readonly #expect: number
   readonly #newNonce: () => string
   readonly #proposals: Proposal[] = []
@@ -57,7 +60,7 @@ export class Bootstrap {
    * @param expect - how many servers bootstrap etcd together; 0: this one only joins
    * @param newNonce - never returns the same twice
    */
-  constructor(self: InitialMember, expect: number, newNonce: () => string) {
+  constructor(self: MarkedMember, expect: number, newNonce: () => string) {
     this.#self = self
     this.#expect = expect
     this.#newNonce = newNonce
@@ -73,12 +76,12 @@ export class Bootstrap {
     const running = others.filter(({ phase }) => phase === 'member')
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }
     const seen = [...others, this.#self].sort((a, b) => (a.name < b.name ? -1 : 1))
-    const view = listOf(seen)
+    const view = markedListOf(seen)
     if (view !== this.#view) this.#nonce = this.#newNonce()
     this.#view = view
     const members = seen.slice(0, this.#expect).map(({ name, peerUrl }) => ({ name, peerUrl }))
     const names = new Set(seen.map(({ name }) => name))
-    const own: Proposal = { view, names, members, token: digest(listOf(members)) }
+    const own: Proposal = { view, names, members, token: tokenOf(seen.slice(0, this.#expect)) }
     const bootstrapping = others.filter(({ phase }) => phase === 'bootstrapping')
     if (bootstrapping.length > 0) return this.#adopted(bootstrapping, own) ?? this.#silent(names)
     const gone = this.#gone(names)
@@ -134,6 +137,18 @@ export class Bootstrap {
 
 function listOf(servers: readonly InitialMember[]): string {
   return servers.map(({ name, peerUrl }) => `${name} ${peerUrl}`).join('\n')
+}
+
+function markedListOf(servers: readonly MarkedMember[]): string {
+  return `${listOf(servers)}\n${servers.map(({ mark }) => mark).join(' ')}`
+}
+
+/**
+ * etcd makes the IDs of cluster and members from this. Servers that begin anew in new data directories must get others, or a member of
+ * the lost cluster could be elected in theirs, with its old log. Earlier releases know no marks, and all need the same token.
+ */
+function tokenOf(members: readonly MarkedMember[]): string {
+  return digest(members.every(({ mark }) => mark !== '') ? markedListOf(members) : listOf(members))
 }
 
 function digest(text: string): string {
