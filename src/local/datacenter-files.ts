@@ -3,8 +3,8 @@
  *
  * A secondary gets nothing but the federation secret of the primary.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { basename, join, sep } from 'node:path'
 import { systemClock, systemRandom } from '#base'
 import {
   certificateFacts,
@@ -139,6 +139,37 @@ export function setUp(plan: DatacenterPlan, material: DatacenterMaterial, etcd: 
     const config = serverConfig({ plan, server, position, etcd }, material)
     writeSecret(files.server(position).config, `${JSON.stringify(config, null, 2)}\n`)
   }
+}
+
+/** Changes values in the configuration of each server, and keeps whatever else its user wrote there. */
+function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string, position: number) => string): void {
+  for (const position of serversOf(plan).keys()) {
+    const { config } = filesOf(plan).server(position)
+    const held = readFileSync(config, 'utf8')
+    // The text is changed, not parsed: what is wrong with a file is for the server to say, with its line.
+    const amended = held.replace(
+      /"(\w+)"(\s*:\s*)("(?:[^"\\\n]|\\["\\])*")/g,
+      (_, key: string, colon: string, value: string) => {
+        return `"${key}"${colon}${JSON.stringify(amend(key, String(JSON.parse(value)), position))}`
+      },
+    )
+    if (amended === held) continue
+    // The file holds the gossip key, so it must never be there in half.
+    writeSecret(`${config}.new`, amended)
+    renameSync(`${config}.new`, config)
+  }
+}
+
+/** Points the servers at the files beside their configuration: the directory may have been moved, or be a copy. */
+export function followDirectory(plan: DatacenterPlan): void {
+  const files = filesOf(plan)
+  amendConfigs(plan, (key, value, position) => {
+    const { data } = files.server(position)
+    const paths = { data_dir: data, ca_file: files.caCert, cert_file: files.cert, key_file: files.key }
+    const here = new Map(Object.entries(paths)).get(key)
+    // A path that ends otherwise was chosen by the user.
+    return here !== undefined && value.endsWith(join(sep, plan.name, basename(here))) ? here : value
+  })
 }
 
 /** A server, and its place among those of its datacenter. */

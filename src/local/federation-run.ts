@@ -12,6 +12,7 @@ import {
   type DatacenterMaterial,
   etcdBinary,
   filesOf,
+  followDirectory,
   isSetUp,
   newPrimaryMaterial,
   readCa,
@@ -95,7 +96,10 @@ export class FederationRun {
     if (!primary) return
     const resumed = isSetUp(primary)
     const etcd = etcdBinary(this.#options.env)
-    for (const plan of this.#options.plan.datacenters) if (isSetUp(plan)) renewCertificate(plan)
+    for (const plan of this.#options.plan.datacenters.filter(isSetUp)) {
+      followDirectory(plan)
+      renewCertificate(plan)
+    }
     if (!resumed) setUp(primary, newPrimaryMaterial(primary.name, this.#options.plan), etcd)
     this.#options.progress(`${primary.name}: ${resumed ? 'resuming' : 'starting'} the primary datacenter`)
     await this.#startDatacenter(primary)

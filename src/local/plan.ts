@@ -245,7 +245,7 @@ export function readPlan(root: string): LocalPlan | undefined {
     throw localError('UP_PLAN_UNREADABLE', { path, reason: messageOf(error) }, error)
   }
   if (!isPlan(parsed)) throw localError('UP_PLAN_UNREADABLE', { path, reason: 'it is no plan of a federation' })
-  // A directory that was moved keeps working.
+  // The directory may have been moved or copied; `followDirectory` tells the servers so.
   return {
     ...parsed,
     datacenters: parsed.datacenters.map((entry, index) => ({
