@@ -28,6 +28,7 @@ export const OF_ONE_CLUSTER = [
   'neighbours',
   'strict-namespace',
   'login',
+  'rendering',
 ].map((name) => `test/kube/${name}.test.ts`)
 
 export function harnessFolder() {

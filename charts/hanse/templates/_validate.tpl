@@ -62,13 +62,15 @@ Consul's chart takes whatever it does not know, and so do we, but for what looks
 {{/*
 Gives its default to a value that was left empty, so that a forgotten word turns no protection off and opens nothing. Helm takes a key
 that is null away together with its default, and lets no template read values.yaml: so the defaults other than false are here once more.
-ui.enabled and dns.enabled stay off when they are null, because their default would open something.
+ui.enabled and dns.enabled stay off when they are null, because their default would open something. An empty text counts as true
+(hanse.takeValue), and releases have their protections by that: it gets the default only where true would open something.
 */}}
 {{- define "hanse.takeDefault" -}}
 {{- $value := get .values .key -}}
 {{- $isNull := or (not (hasKey .values .key)) (kindIs "invalid" $value) -}}
 {{- if eq (toString .takes) "boolean" -}}
-{{- if or $isNull (eq (toString $value | trim) "") -}}
+{{- $opening := list "global.tls.enableAutoEncrypt" "server.exposeGossipAndRPCPorts" "meshGateway.hostNetwork" "connectInject.cni.enabled" -}}
+{{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
 {{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "server.disruptionBudget.enabled" "controller.enabled"
       "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
       "ui.service.enabled" -}}

@@ -1,5 +1,5 @@
 /**
- * The chart as Helm renders it, without a cluster. Helm is `helm` of PATH, or what HANSE_HELM names.
+ * The chart as Helm renders it, without a cluster.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -37,7 +37,7 @@ writeFileSync(
 export async function render(values: object, flags: readonly string[] = []): Promise<readonly Rendered[]> {
   const args = ['template', 'consul', chart, '--namespace=mesh', '--values=-', ...flags]
   const env = { PATH: process.env.PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') }
-  const running = promisify(execFile)(process.env.HANSE_HELM ?? 'helm', args, { env, timeout: 60_000 })
+  const running = promisify(execFile)('helm', args, { env, timeout: 60_000 })
   running.child.stdin?.end(JSON.stringify(values))
   return parseAllDocuments((await running).stdout).flatMap((document) => document.toJS() ?? [])
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
-import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './helm.ts'
+import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './rendering.ts'
 
 const serversOf = async (values: object, flags: readonly string[] = []) =>
   (await render(values, flags)).filter(({ kind }) => kind === 'StatefulSet')
@@ -44,15 +44,25 @@ function booleansAs(empty: unknown, known: Tree): Tree {
   return Object.fromEntries(entries)
 }
 
-test('every boolean that is null or "" has its default', async () => {
+test('every boolean that is null has its default', async () => {
   const known: Tree = parse(readFileSync(new URL('known-values.json', CHART), 'utf8'))
   // Most booleans count only where one of these is on.
   const features = ['--set=global.tls.enabled=true,meshGateway.enabled=true,connectInject.enabled=true']
   for (const flags of [[], features]) {
     const expected = await render({}, flags)
-    for (const empty of [null, '']) assert.deepEqual(await render(booleansAs(empty, known), flags), expected)
+    assert.deepEqual(await render(booleansAs(null, known), flags), expected)
   }
   assert.deepEqual(await render({ server: { enabled: null } }), await render({}))
+})
+
+test('an empty text takes no protection away, and opens nothing', async () => {
+  const values = (protects: unknown, opens: unknown) => ({
+    global: { tls: { enabled: protects, enableAutoEncrypt: opens }, acls: { manageSystemACLs: protects } },
+    server: { exposeGossipAndRPCPorts: opens },
+    meshGateway: { enabled: true, hostNetwork: opens },
+    connectInject: { enabled: protects, cni: { enabled: opens } },
+  })
+  assert.deepEqual(await render(values('', '')), await render(values(true, false)))
 })
 
 test('the selector of who may log in has its default when it is null, and is empty when it says so', async () => {
