@@ -47,6 +47,12 @@ export function readTextFile(path: string): string {
   }
 }
 
+/** An empty CA stands for none, and with none every public one is trusted. @throws FILE_UNREADABLE */
+export function refuseEmptyCa(pem: string | undefined, path = ''): void {
+  if (pem?.trim() === '')
+    throw cliError('FILE_UNREADABLE', { path, reason: 'it is empty, and must hold the certificate of a CA' })
+}
+
 /** All certificates of a directory, as one text. @throws FILE_UNREADABLE */
 export function readCaDirectory(path: string): string {
   let names: string[]
@@ -104,6 +110,7 @@ export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
   const secure =
     !address.includes('://') &&
     (env.CONSUL_HTTP_SSL ? /^(1|t|true)$/i.test(env.CONSUL_HTTP_SSL) : caPem !== undefined && HTTPS_PORT.test(address))
+  if (secure || address.startsWith('https://')) refuseEmptyCa(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
   const certPem = file('client-cert', 'CONSUL_CLIENT_CERT')
   const keyPem = file('client-key', 'CONSUL_CLIENT_KEY')
   if (keyPem !== undefined) privateKeyFromPem(keyPem, 'client-key')

@@ -187,6 +187,9 @@ test('who names a CA and the usual port for HTTPS, and no protocol, asks by HTTP
     runCommand(['catalog', 'datacenters'], { env: { CONSUL_HTTP_ADDR: '127.8.5.1:8501', CONSUL_CACERT: ca, ...more } })
   assert.match((await addressed({})).stderr, /https:\/\/127\.8\.5\.1:8501/)
   assert.match((await addressed({ CONSUL_HTTP_SSL: 'false' })).stderr, /http:\/\/127\.8\.5\.1:8501/)
+  // The public authorities would count in its place.
+  writeFileSync(ca, '')
+  assert.match((await addressed({})).stderr, /it is empty, and must hold the certificate of a CA/)
 })
 
 test('an answer that is not JSON, or not of the right form, is refused', async () => {

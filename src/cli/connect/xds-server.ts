@@ -5,7 +5,7 @@ import { type HostPort, parseHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, clientError, type HttpClientOptions } from '#client'
 import type { XdsServer } from '#xds'
 import type { AgentApi } from '../agent-api.ts'
-import { readCaDirectory, readTextFile } from '../api-flags.ts'
+import { readCaDirectory, readTextFile, refuseEmptyCa } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -38,7 +38,7 @@ export async function xdsServer(
   const token = http.token ?? ''
   if (!secure) return { at, token }
   const roots = ownRoots ?? http.tls?.caPem
-  if (roots === undefined) throw cliError('GRPC_WITHOUT_CA', {})
+  if (!roots?.trim()) throw cliError('GRPC_WITHOUT_CA', {})
   const names = [http.tls?.serverName, typeof at === 'string' ? undefined : at.host, `server.${datacenter}.consul`]
   return { at, token, tls: { roots, names: [...new Set(names.filter((name) => name !== undefined))] } }
 }
@@ -46,9 +46,10 @@ export async function xdsServer(
 /** The CA that is given for this port alone. */
 function grpcRoots({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): string | undefined {
   const file = flags.string('grpc-ca-file') ?? (env.CONSUL_GRPC_CACERT || undefined)
-  if (file !== undefined) return readTextFile(file)
   const path = flags.string('grpc-ca-path') ?? (env.CONSUL_GRPC_CAPATH || undefined)
-  return path === undefined ? undefined : readCaDirectory(path)
+  const roots = file !== undefined ? readTextFile(file) : path !== undefined ? readCaDirectory(path) : undefined
+  refuseEmptyCa(roots, file ?? path)
+  return roots
 }
 
 /** "host:port", with https:// before it for TLS, or "unix:///path". */
