@@ -3,6 +3,7 @@
  * the data are back, or somebody decides. Primaries that do not say where their data began are followed as before.
  */
 import assert from 'node:assert/strict'
+import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto'
 import { afterEach, beforeEach, test } from 'node:test'
 import { ManualClock } from '#base'
 import { CADriver } from '#ca'
@@ -231,6 +232,22 @@ test('once it has got a snapshot that does not say where its data began, a prima
   await begin('third', 'old')
   await isRefused()
   assert.deepEqual(held(), ['since', 'web'])
+})
+
+test('nor with a key that only states the public half of theirs', async () => {
+  await begin('first', 'old')
+  await identity.confirm(dc2.endpoints, new AbortController().signal)
+  await trust('old')
+  const { root, authority } = authorityOf('old')
+  const key = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'sec1', format: 'der' })
+  const point = createPublicKey(root.RootCert).export({ type: 'spki', format: 'der' }).subarray(-65)
+  key.set(point, key.length - point.length)
+  const KeyPEM = String(createPrivateKey({ key, type: 'sec1', format: 'der' }).export({ type: 'sec1', format: 'pem' }))
+  await dc1.state.write((tx) => tx.putCaAuthority({ ...authority, KeyPEM }))
+  const forged = await dump()
+  await begin('second', 'new')
+  await restore(forged)
+  await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
 })
 
 test('nor do they when one snapshot brings them, and the next one the origin', async (context) => {

@@ -5,7 +5,7 @@
  * the data set stays and notes where its content began, the base of the indexes is such that none goes back, everything missing
  * counts as just deleted, and serial numbers of certificates go on far above those that may have been used since the dump.
  */
-import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { sign, verify, X509Certificate } from 'node:crypto'
 import { DataSet, UNKNOWN_ORIGIN } from '#codec'
 import type { Content, Engine } from '#store'
 import {
@@ -123,7 +123,9 @@ export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | 
   try {
     const certificate = new X509Certificate(root.RootCert)
     const isItself = certificate.fingerprint.toLowerCase() === root.ID.toLowerCase()
-    return isItself && certificate.checkPrivateKey(createPrivateKey(authority.KeyPEM))
+    // Only a signature shows it: checkPrivateKey() believes the public half that a key's file states.
+    const text = Buffer.from(root.ID)
+    return isItself && verify('sha256', text, certificate.publicKey, sign('sha256', text, authority.KeyPEM))
   } catch {
     return false
   }
