@@ -306,7 +306,8 @@ test('nothing is kept in a primary that has replaced the offered one unnoticed',
   assert.equal(pair.dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value, undefined)
 })
 
-test('tokens are not linked to a weak copy that an attempt has got before it was repaired', async () => {
+/** An attempt gets the copy of the denial while it is empty, and fails; then the copy is repaired. @returns its ID */
+async function getWeakCopy(): Promise<string> {
   await keepAllButOne()
   const { dc1, dc2 } = pair
   const copy = dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value ?? assert.fail()
@@ -317,6 +318,24 @@ test('tokens are not linked to a weak copy that an attempt has got before it was
   await assert.rejects(follow(), /the store is away/)
   dc2.state.write = write
   await dc1.state.write((tx) => tx.putAclPolicy(copy))
+  return copy.ID
+}
+
+test('tokens are not linked to a weak copy that an attempt has got before it was repaired', async () => {
+  await getWeakCopy()
   await follow()
-  for (const secret of secrets) assert.equal((await dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
+  for (const secret of secrets)
+    assert.equal((await pair.dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
+})
+
+test('where another token links to that copy, so that it stays, they go', async () => {
+  const Policies = [link(await getWeakCopy())]
+  const { state } = pair.dc2
+  await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: id(5), SecretID: id(5), Local: true, Policies })))
+  await follow()
+  const local = state.read((tx) => tx.aclTokens.all().filter(({ Local }) => Local)).value
+  assert.deepEqual(
+    local.map(({ AccessorID }) => AccessorID),
+    [id(5)],
+  )
 })

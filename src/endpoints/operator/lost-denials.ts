@@ -36,15 +36,19 @@ export function losesDenial(
   const rulesOf = (token: ACLToken, stored: LinkedObjects) =>
     new Set(policiesInForce(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
   const later = (id: string) => copies.get(id) ?? id
+  const relinked = (links: ACLToken['Policies']) => links?.map((link) => ({ ...link, ID: later(link.ID) })) ?? null
   const inPrimary: LinkedObjects = {
     policy: (id) => there?.policies.get(later(id)) ?? builtinPolicyById(id),
     role: (id) => there?.roles.get(later(id)),
   }
   const isLosing = (tx: ReadTx, token: ACLToken): boolean => {
-    const before = rulesOf(token, {
+    const here: LinkedObjects = {
       policy: (id) => tx.aclPolicies.get(id) ?? builtinPolicyById(id),
       role: (id) => tx.aclRoles.get(id),
-    })
+    }
+    const before = rulesOf(token, here)
+    // Until the first copying it has the copies that are here, which an earlier attempt may have got when they said something else.
+    const meanwhile = rulesOf({ ...token, Policies: relinked(token.Policies), Roles: relinked(token.Roles) }, here)
     const after = rulesOf(token, inPrimary)
     const isLost = (kept: ReadonlySet<string>) => {
       const lost = [...before].filter((rules) => !kept.has(rules))
@@ -55,6 +59,7 @@ export function losesDenial(
         return true
       }
     }
+    if (isLost(meanwhile)) return true
     // What several policies allow, one of them allows by itself.
     return isLost(after) || (there === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
   }
