@@ -297,3 +297,11 @@ test('an answer that makes room for others is outdated for all who keep somethin
   await turn()
   assert.deepEqual([validity.outdated, told, topic.watched], [true, 1, 0])
 })
+
+test('it is made and kept anew when it is asked for again, also while somebody waits for its change', () => {
+  const { answers, topic } = fixture({ answers: 1 })
+  const leave = answers.get(topic.question('first')).wait(7, 1_000, '', { ended() {}, failed() {} })
+  answers.get(new Topic().question('second'))
+  assert.equal(answers.get(topic.question('first')).validity.outdated, false)
+  leave()
+})

@@ -278,7 +278,7 @@ export class LiveAnswers {
       return ofQuestion(kept.answer)
     }
     const waitedFor = this.#groups.get(key)?.answer
-    if (waitedFor !== undefined && !waitedFor.watch.fired) return ofQuestion(waitedFor)
+    if (waitedFor !== undefined && !waitedFor.validity.outdated) return ofQuestion(waitedFor)
     this.#drop(key)
     const answer = new Answer(this, question)
     this.#keep(key, answer)
