@@ -48,10 +48,14 @@ test('every boolean that is null has its default', async () => {
   const known: Tree = parse(readFileSync(new URL('known-values.json', CHART), 'utf8'))
   // Most booleans count only where one of these is on.
   const features = ['--set=global.tls.enabled=true,meshGateway.enabled=true,connectInject.enabled=true']
-  for (const flags of [[], features]) {
+  for (const flags of [['--set=global.tls.enabled=false'], features]) {
     const expected = await render({}, flags)
     assert.deepEqual(await render(booleansAs(null, known), flags), expected)
   }
+  await assert.rejects(
+    render({ global: { tls: { enabled: null } } }),
+    /"global\.tls\.enabled" is empty: write true or false/,
+  )
   assert.deepEqual(await render({ server: { enabled: null } }), await render({}))
 })
 
@@ -82,6 +86,8 @@ test('several servers that would each begin alone are refused, and no others', a
   await assert.rejects(render(values), said)
   await assert.rejects(renderUpgrade(values, await running(1)), said)
   await renderUpgrade(values, await running(3))
+  await assert.rejects(renderUpgrade({ server: { bootstrapExpect: 1, replicas: 5 } }, await running(3)), /is 1 and/)
+  await assert.rejects(render({ server: { bootstrapExpect: 1, extraConfig: { store: { engine: 'etcd' } } } }), said)
   await render({ server: { bootstrapExpect: 1, replicas: 1 } })
   await render({ server: { bootstrapExpect: 2 } })
   await render({

@@ -27,7 +27,7 @@ Consul's chart takes whatever it does not know, and so do we, but for what looks
 {{- define "hanse.lookAtKeys" -}}
 {{- $values := .values -}}{{- $known := .known -}}{{- $consul := .consul -}}{{- $path := .path -}}{{- $found := .found -}}{{- $isPart := .isPart -}}
 {{- range $key, $below := $known -}}
-{{- if not $isPart -}}{{- include "hanse.takeDefault" (dict "values" $values "key" $key "takes" $below "name" (printf "%s%s" $path $key)) -}}{{- end -}}
+{{- if not $isPart -}}{{- include "hanse.takeDefault" (dict "values" $values "key" $key "takes" $below "name" (printf "%s%s" $path $key) "found" $found) -}}{{- end -}}
 {{- /* YAML says so of a section whose lines were all commented out, and Helm then takes the defaults away. */ -}}
 {{- if and (kindIs "map" $below) (ne $key "*") (not (kindIs "map" (get $values $key))) (or (hasKey $values $key) (not $isPart)) -}}
 {{- $_ := set $found "refused" (append $found.refused (printf "Value \"%s%s\" is empty: leave its line out as well, to have the defaults" $path $key)) -}}
@@ -60,7 +60,7 @@ Consul's chart takes whatever it does not know, and so do we, but for what looks
 {{- end -}}
 
 {{/*
-Gives its default to a value that was left empty, so that a forgotten word turns no protection off and opens nothing. Helm takes a key
+Gives its default to a value that was left empty, so that a forgotten word turns nothing off that is on by default, and opens nothing. Helm takes a key
 that is null away together with its default, and lets no template read values.yaml: so the defaults other than false are here once more.
 ui.enabled and dns.enabled stay off when they are null, because their default would open something. An empty text counts as true
 (hanse.takeValue), and releases have their protections by that: it gets the default only where true would open something.
@@ -69,6 +69,9 @@ ui.enabled and dns.enabled stay off when they are null, because their default wo
 {{- $value := get .values .key -}}
 {{- $isNull := or (not (hasKey .values .key)) (kindIs "invalid" $value) -}}
 {{- if eq (toString .takes) "boolean" -}}
+{{- if and $isNull (eq .name "global.tls.enabled") -}}
+{{- $_ := set .found "refused" (append .found.refused "Value \"global.tls.enabled\" is empty: write true or false") -}}
+{{- end -}}
 {{- $opening := list "global.tls.enableAutoEncrypt" "server.exposeGossipAndRPCPorts" "meshGateway.hostNetwork" "connectInject.cni.enabled" -}}
 {{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
 {{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "server.disruptionBudget.enabled" "controller.enabled"
@@ -249,9 +252,10 @@ them, and the primary also where only the settings of the servers name it. Every
 {{- /* The number counts for new data only, so servers that run together go on; and settings may give them an etcd to share. */ -}}
 {{- if and (gt $replicas 1) (eq (int .Values.server.bootstrapExpect) 1) -}}
 {{- $extra := include "hanse.extraConfig" . | fromJson -}}
-{{- $sharesEtcd := or (dig "store" "etcd" "endpoints" list $extra) (eq (dig "store" "engine" "" $extra | toString) "etcd") -}}
-{{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" (include "hanse.name" .)) | dig "status" "readyReplicas" 0 | int -}}
-{{- if not (or $sharesEtcd (gt $ready 1)) -}}{{- $refuse = append $refuse (printf "server.bootstrapExpect is 1 and server.replicas is %d: each server would begin a datacenter of its own, and all but one would stop. Leave server.bootstrapExpect out, also where one server becomes several" $replicas) -}}{{- end -}}
+{{- $sharesEtcd := dig "store" "etcd" "endpoints" list $extra -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" (include "hanse.name" .)) -}}
+{{- $runTogether := and (gt (dig "status" "readyReplicas" 0 $set | int) 1) (le $replicas (dig "spec" "replicas" 0 $set | int)) -}}
+{{- if not (or $sharesEtcd $runTogether) -}}{{- $refuse = append $refuse (printf "server.bootstrapExpect is 1 and server.replicas is %d: each server would begin a datacenter of its own, and all but one would stop. Leave server.bootstrapExpect out, also where one server becomes several" $replicas) -}}{{- end -}}
 {{- end -}}
 {{- if not (regexMatch "^[a-z0-9]([a-z0-9_-]*[a-z0-9])?$" $global.datacenter) -}}{{- $refuse = append $refuse (printf "global.datacenter is %q: it must be small letters, digits, - and _" $global.datacenter) -}}{{- end -}}
 {{- range $key, $level := dict "global.logLevel" $global.logLevel "controller.logLevel" .Values.controller.logLevel -}}
