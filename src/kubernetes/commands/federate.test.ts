@@ -178,3 +178,14 @@ test('preflight warns of what an upgrade takes away, and of values without effec
     /access control off.*TLS off.*gossip key away.*"other-server".*\nacls: nothing reads it$/s,
   )
 })
+
+test('nothing is installed where only the secondary would encrypt gossip', async () => {
+  const clusters = [new Cluster(), new Cluster()] as const
+  clusters[0].next = { ...PROTECTED, gossip: {} }
+  await assert.rejects(federated(...clusters), /gossip: it is encrypted here, and not in the primary/)
+  for (const cluster of clusters)
+    assert.equal(
+      cluster.calls.find(({ args }) => args.includes('--create-namespace')),
+      undefined,
+    )
+})

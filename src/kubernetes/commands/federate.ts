@@ -142,7 +142,12 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
       ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
     }
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
-    await look(secondary, (present) => secondaryValues(present, joining))
+    const other = await look(secondary, (present) => secondaryValues(present, joining))
+    if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
+      const hint =
+        'give the primary a gossip key first, or take global.gossipEncryption out of the values of the secondary'
+      problems.push(`${secondary.tools.name}: gossip: it is encrypted here, and not in the primary\n  hint: ${hint}`)
+    }
   }
   if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
   return apiUrl
