@@ -4,6 +4,7 @@
  * Everything is denied by default. Every program has a token of its own that can do no more than its work, in a file that
  * only its owner reads. A secondary makes its tokens with the replication token of the federation secret: it is given
  * nothing else. All of it can be done again: what is there already is left alone, so that a start that was cut off goes on.
+ * After a first start that was complete, only a token whose file is gone is made, so that what was revoked stays revoked.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { codeOf, systemRandom, uuid } from '#base'
@@ -14,6 +15,7 @@ import type { DatacenterPlan } from './plan.ts'
 
 /** Whose token it is; also the name of its file, `<owner>.token`. */
 export type TokenOwner = 'bootstrap' | 'replication' | 'mesh-gateway' | 'demo-service' | 'dns'
+type MadeOwner = Exclude<TokenOwner, 'bootstrap'>
 
 /** What a secondary needs of the primary, as docs/operating/access-control.md says. */
 const REPLICATION_RULES = `acl = "write"
@@ -28,6 +30,8 @@ service_prefix "" { policy = "read" }
 agent_prefix "" { policy = "read" }`
 
 const EXISTS = /already (exists|in use)/
+const NOT_FOUND = /ACL not found/
+const GRANTS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies']
 const ALREADY_BOOTSTRAPPED = /bootstrap no longer allowed/
 
 /** The SecretID in the file of `owner`; undefined when there is none yet. */
@@ -70,34 +74,32 @@ export async function bootstrap(client: HttpClient, primary: DatacenterPlan): Pr
   return secret
 }
 
-/**
- * What the federation shares: the policies, and the token that secondaries replicate with.
- *
- * @param client - of the primary, with the bootstrap token
- */
-export async function makeShared(client: HttpClient, primary: DatacenterPlan): Promise<void> {
-  for (const [Name, Rules] of Object.entries({ replication: REPLICATION_RULES, 'mesh-gateway': GATEWAY_RULES })) {
-    await make(client, '/v1/acl/policy', { Name, Rules }, EXISTS)
-  }
-  await makeToken(client, primary, 'replication', 'copies ACLs to secondaries', { Policies: [{ Name: 'replication' }] })
+/** The tokens of a datacenter but for the first. Its server answers DNS with one of them. */
+export function ownersIn({ primary }: DatacenterPlan): readonly MadeOwner[] {
+  return [...(primary ? (['replication'] as const) : []), 'mesh-gateway', 'demo-service', 'dns']
 }
 
 /**
- * The tokens of one datacenter's programs, good in all: a sidecar asks other datacenters whom it calls. The server answers
- * DNS with one of them.
+ * Makes a token, and the policy that it needs. It is good in all datacenters: a sidecar asks others whom it calls.
  *
  * @param client - of the datacenter, with a token that may write ACLs
  */
-export async function makeProgramTokens(client: HttpClient, plan: DatacenterPlan): Promise<void> {
+export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner: MadeOwner): Promise<void> {
   const { name } = plan
-  const dns = { TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] }
-  await Promise.all([
-    makeToken(client, plan, 'mesh-gateway', `mesh gateway of ${name}`, { Policies: [{ Name: 'mesh-gateway' }] }),
-    makeToken(client, plan, 'demo-service', `hello-${name} and its sidecar`, {
+  if (owner === 'replication' || owner === 'mesh-gateway') {
+    const Rules = owner === 'replication' ? REPLICATION_RULES : GATEWAY_RULES
+    await make(client, '/v1/acl/policy', { Name: owner, Rules }, EXISTS)
+  }
+  const token = {
+    replication: { Description: 'copies ACLs to secondaries', Policies: [{ Name: owner }] },
+    'mesh-gateway': { Description: `mesh gateway of ${name}`, Policies: [{ Name: owner }] },
+    'demo-service': {
+      Description: `hello-${name} and its sidecar`,
       ServiceIdentities: [{ ServiceName: `hello-${name}` }],
-    }),
-    makeToken(client, plan, 'dns', `DNS of ${name}`, dns),
-  ])
+    },
+    dns: { Description: `DNS of ${name}`, TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] },
+  }[owner]
+  await make(client, '/v1/acl/token', { SecretID: secretOf(plan, owner), ...token }, EXISTS)
 }
 
 /** DNS queries carry no token: the server answers them with this one. @param client - with the bootstrap token */
@@ -105,13 +107,34 @@ export async function answerDns(client: HttpClient, plan: DatacenterPlan): Promi
   await client.expect('PUT', '/v1/agent/token/dns', { body: { Token: readToken(plan, 'dns') } })
 }
 
-async function makeToken(
-  client: HttpClient,
-  plan: DatacenterPlan,
-  owner: TokenOwner,
-  Description: string,
-  rights: object,
-): Promise<void> {
-  const SecretID = secretOf(plan, owner)
-  await make(client, '/v1/acl/token', { SecretID, Description, ...rights }, EXISTS)
+/**
+ * How a token was revoked; undefined while it has rights.
+ *
+ * @param client - with that token
+ * @throws where the server cannot tell
+ */
+export async function revocationOf(client: HttpClient): Promise<string | undefined> {
+  const answer = await client.request('GET', '/v1/acl/token/self')
+  const text = answer.body.toString('utf8')
+  if (answer.status === 403 && NOT_FOUND.test(text)) return 'it was deleted'
+  if (answer.status !== 200) throw new Error(`answered ${answer.status}: ${text.trim()}`)
+  const token: Readonly<Record<string, unknown>> = JSON.parse(text)
+  const granting = GRANTS.map((key) => token[key]).some((links) => Array.isArray(links) && links.length > 0)
+  return granting ? undefined : 'it has no rights left'
+}
+
+/** What fails without a token, and how the user gets it to work again. */
+export function lossOf(owner: TokenOwner): { readonly effect: string; readonly remedy: string } {
+  const effect = {
+    bootstrap: 'the federation cannot be started without it',
+    replication: 'secondaries copy nothing from the primary unless you gave them another',
+    'mesh-gateway': 'the mesh gateway cannot run without it',
+    'demo-service': 'the demo service cannot be registered without it',
+    dns: 'DNS finds nothing unless you gave the server another',
+  }[owner]
+  const remedy =
+    owner === 'bootstrap'
+      ? 'write the SecretID of another token with the policy global-management into that file'
+      : 'remove that file, and the next start makes a token with a new secret'
+  return { effect, remedy }
 }

@@ -34,6 +34,8 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
     secret: join(directory, 'federation-secret.yaml'),
     /** Exists while the verification denies a call: a later start that finds it removes the intention. */
     denial: join(directory, 'denied-by-verification'),
+    /** Exists once the tokens, policies and config entries of the first start are made. */
+    seeded: join(directory, 'seeded'),
     log: (process: string) => join(directory, `${process}.log`),
     server: (position: number) => {
       const name = position === 0 ? 'server' : `server-${position}`
@@ -95,6 +97,18 @@ export function isSetUp(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
   const configs = serversOf(plan).map((_, position) => files.server(position).config)
   return [files.caCert, files.caKey, files.cert, files.key, ...configs].every((path) => existsSync(path))
+}
+
+/** Whether the first start has made all that the datacenter begins with. What is missing since then, its user removed. */
+export function isSeeded(plan: DatacenterPlan): boolean {
+  const files = filesOf(plan)
+  if (!serversOf(plan).some((_, position) => existsSync(files.server(position).data))) return false
+  // Earlier releases left no marker, but wrote these files only after that point.
+  return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
+}
+
+export function markSeeded(plan: DatacenterPlan): void {
+  writeFileSync(filesOf(plan).seeded, '')
 }
 
 export function readCa(plan: DatacenterPlan): PemPair {
@@ -170,6 +184,11 @@ export function followDirectory(plan: DatacenterPlan): void {
     // A path that ends otherwise was chosen by the user.
     return here !== undefined && value.endsWith(join(sep, plan.name, basename(here))) ? here : value
   })
+}
+
+/** Gives the servers of a secondary the replication token that has taken the place of `former`. */
+export function replaceReplicationToken(plan: DatacenterPlan, former: string, token: string): void {
+  amendConfigs(plan, (key, value) => (key === 'replication' && value === former ? token : value))
 }
 
 /** A server, and its place among those of its datacenter. */

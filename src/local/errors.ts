@@ -34,6 +34,12 @@ export const localError = errorTable({
       `PUT "${path}": answered ${statusCode}: ${reason}`,
     hint: () => 'the logs of all processes are in the data directory',
   },
+  UP_REVOKED: {
+    status: 403,
+    message: ({ path, reason }: { path: string; reason: string; remedy: string }) =>
+      `Resume with the token in "${path}": ${reason}`,
+    hint: ({ remedy }: { path: string; reason: string; remedy: string }) => remedy,
+  },
   UP_PLAN_UNREADABLE: {
     status: 500,
     message: ({ path, reason }: { path: string; reason: string }) => `Resume from "${path}": ${reason}`,

@@ -7,16 +7,28 @@ import { messageOf, sleep, systemClock } from '#base'
 import { HttpClient, healthOf, INTENTIONS, MEMBERS, SERVICES } from '#client'
 import { string } from '#codec'
 import { exportFederationSecret, parseFederationSecret, renderFederationSecret } from '#federation'
-import { answerDns, bootstrap, makeProgramTokens, makeShared, readToken, type TokenOwner } from './access.ts'
+import {
+  answerDns,
+  bootstrap,
+  lossOf,
+  makeToken,
+  ownersIn,
+  readToken,
+  revocationOf,
+  type TokenOwner,
+} from './access.ts'
 import {
   type DatacenterMaterial,
   etcdBinary,
   filesOf,
   followDirectory,
+  isSeeded,
   isSetUp,
+  markSeeded,
   newPrimaryMaterial,
   readCa,
   renewCertificate,
+  replaceReplicationToken,
   secondaryMaterial,
   setUp,
 } from './datacenter-files.ts'
@@ -56,10 +68,13 @@ export class FederationRun {
   #managementToken: string | undefined
   /** Processes that may end without ending everything. */
   readonly #spared = new Set<LocalProcess>()
+  /** The datacenters whose first start was complete before this one. */
+  readonly #seeded: ReadonlySet<DatacenterPlan>
   #stopping = false
 
   constructor(options: RunOptions) {
     this.#options = options
+    this.#seeded = new Set(options.plan.datacenters.filter(isSeeded))
   }
 
   get processes(): readonly LocalProcess[] {
@@ -90,7 +105,7 @@ export class FederationRun {
     }
   }
 
-  /** Starts everything; resolves when every datacenter reads every other. @throws UP_PROCESS_ENDED, UP_TIMEOUT */
+  /** Starts everything; resolves when every datacenter reads every other. @throws UP_PROCESS_ENDED, UP_REVOKED, UP_TIMEOUT */
   async start(): Promise<void> {
     const [primary, ...secondaries] = this.#options.plan.datacenters
     if (!primary) return
@@ -103,12 +118,16 @@ export class FederationRun {
     if (!resumed) setUp(primary, newPrimaryMaterial(primary.name, this.#options.plan), etcd)
     this.#options.progress(`${primary.name}: ${resumed ? 'resuming' : 'starting'} the primary datacenter`)
     await this.#startDatacenter(primary)
-    await this.#callThroughGateways(primary)
-    if (this.#options.plan.acls) await this.#allowCalls(primary)
+    if (!this.#seeded.has(primary)) {
+      await this.#callThroughGateways(primary)
+      if (this.#options.plan.acls) await this.#allowCalls(primary)
+    }
+    markSeeded(primary)
     const secret = await this.#exportSecret(primary)
     await Promise.all(
       secondaries.map(async (plan) => {
-        if (!isSetUp(plan)) setUp(plan, this.#importSecret(plan, secret), etcd)
+        if (isSetUp(plan)) this.#followReplicationToken(plan, primary, secret)
+        else setUp(plan, this.#importSecret(plan, secret), etcd)
         this.#options.progress(`${plan.name}: starting, with the federation secret of ${primary.name}`)
         await this.#startDatacenter(plan)
       }),
@@ -152,6 +171,7 @@ export class FederationRun {
     }
     await Promise.all(serversOf(plan).map((server) => this.#answers(plan, server)))
     if (this.#options.plan.acls) await this.#giveTokens(plan)
+    if (!plan.primary) markSeeded(plan)
   }
 
   /** Waits until a server knows of a leader. */
@@ -167,18 +187,54 @@ export class FederationRun {
   /** Makes the tokens: in the primary from nothing, in a secondary with no more than the federation secret. */
   async #giveTokens(plan: DatacenterPlan): Promise<void> {
     const { name, primary } = plan
+    const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readToken(plan, owner)
     if (primary) {
-      await this.#as(plan, undefined, (client) =>
-        this.#until(`the bootstrap of access control in ${name}`, async () => {
-          this.#managementToken = await bootstrap(client, plan)
-        }),
-      )
-      await makeShared(this.client(plan), plan)
+      if (isDue('bootstrap')) {
+        await this.#as(plan, undefined, (client) =>
+          this.#until(`the bootstrap of access control in ${name}`, () => bootstrap(client, plan)),
+        )
+      }
+      this.#managementToken = readToken(plan, 'bootstrap')
+      for (const seeded of this.#seeded) await this.#nameRevoked(plan, seeded)
     }
+    const due = ownersIn(plan).filter(isDue)
     const token = primary ? this.#managementToken : this.#replicationToken(plan)
-    await this.#as(plan, token, (client) => this.#until(`the tokens of ${name}`, () => makeProgramTokens(client, plan)))
-    await this.#until(`the token of DNS in ${name}`, () => answerDns(this.client(plan), plan))
+    await this.#as(plan, token, (client) =>
+      this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
+    )
+    if (due.includes('dns')) await this.#until(`the token of DNS in ${name}`, () => answerDns(this.client(plan), plan))
     this.#options.progress(`${name}: access denied by default, each program has a token of its own`)
+  }
+
+  /**
+   * Says which tokens of a datacenter were revoked. The primary is asked, because the copy of a secondary may be old.
+   *
+   * @throws UP_REVOKED for one that the start needs
+   */
+  async #nameRevoked(primary: DatacenterPlan, plan: DatacenterPlan): Promise<void> {
+    for (const owner of ['bootstrap', ...ownersIn(plan)] as const) {
+      const token = readToken(plan, owner)
+      if (!token) continue
+      const how = await this.#as(primary, token, (client) =>
+        this.#until(`the ${owner} token of ${plan.name}`, () => revocationOf(client)),
+      )
+      if (how === undefined) continue
+      const { effect, remedy } = lossOf(owner)
+      const path = filesOf(plan).token(owner)
+      const reason = `${how}, and ${effect}`
+      // Servers keep these two themselves, and may have been given others.
+      if (owner !== 'replication' && owner !== 'dns') throw localError('UP_REVOKED', { path, reason, remedy })
+      this.#options.progress(`WARNING: the token in "${path}": ${reason}\nhint: ${remedy}`)
+    }
+  }
+
+  /** Hands the federation secret over again where the primary has a new replication token. */
+  #followReplicationToken(plan: DatacenterPlan, primary: DatacenterPlan, manifest: string): void {
+    if (!this.#options.plan.acls) return
+    const [former, token] = [this.#replicationToken(plan), this.#replicationToken(primary)]
+    if (former === undefined || token === undefined || former === token) return
+    replaceReplicationToken(plan, former, token)
+    this.#importSecret(plan, manifest)
   }
 
   #replicationToken(plan: DatacenterPlan): string | undefined {
@@ -197,7 +253,9 @@ export class FederationRun {
     // The built-in one waits for its registration; Envoy is started for what is registered.
     if (!plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
     await this.#as(plan, readToken(plan, 'demo-service'), (client) =>
-      client.expect('PUT', '/v1/agent/service/register', { body: this.#demoService(plan) }),
+      this.#until(`the registration of hello-${name}`, () =>
+        client.expect('PUT', '/v1/agent/service/register', { body: this.#demoService(plan) }),
+      ),
     )
     if (plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
     await this.#until(`the demo service of ${name}`, () => this.#passing(plan, `hello-${name}`))
@@ -355,13 +413,12 @@ export class FederationRun {
     })
   }
 
-  async #until(what: string, attempt: () => Promise<void>): Promise<void> {
+  async #until<T>(what: string, attempt: () => Promise<T>): Promise<T> {
     const deadline = systemClock.nowMs() + STEP_TIMEOUT_MS
     const failed = this.anyFailed()
     for (;;) {
       try {
-        await Promise.race([attempt(), failed])
-        return
+        return await Promise.race([attempt(), failed])
       } catch (error) {
         if (localError.is(error, 'UP_PROCESS_ENDED')) throw error
         if (systemClock.nowMs() > deadline) {

@@ -141,6 +141,12 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     options.print(`\nThe call from ${pair.join(' to ')} is left alone: you have an intention for it.`)
     return true
   }
+  const checked = await command(at, ['intention', 'check', ...pair], options)
+  if (/^Denied/m.test(checked.output) && !(await call(at, options.signal)).answered) {
+    options.print(`\nThe call from ${pair.join(' to ')} cannot be verified: no intention allows it any more.`)
+    options.print(`hint: allow it, and start again: hanse intention create -replace '*' ${pair[1]}`)
+    return false
+  }
   if (!(await callUntil(at, 'answered', options))) return false
   writeFileSync(denial, '')
   const created = await shown(at, ['intention', 'create', '-deny', ...pair], options)

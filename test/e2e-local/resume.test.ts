@@ -38,3 +38,27 @@ test('hanse up resumes a directory that was moved', async () => {
   running = await up(dataDir)
   assert.match(running.output, /\nVerified: /)
 })
+
+test('hanse up does not restore what was revoked, says what is missing, and makes new secrets on demand', async () => {
+  const files = ['dc1/replication', 'dc2/mesh-gateway', 'dc2/dns']
+  const revoked = files.map(secretOf)
+  for (const secret of revoked) {
+    const { AccessorID } = (await (await ask('GET', 'acl/token/self', secret)).json()) as { AccessorID: string }
+    assert.equal((await ask('DELETE', `acl/token/${AccessorID}`)).status, 200)
+  }
+  assert.equal((await ask('DELETE', 'connect/intentions/exact?source=*&destination=hello-dc2')).status, 200)
+  await running.stop()
+
+  // As an earlier release has left it.
+  for (const name of ['dc1', 'dc2']) rmSync(join(dataDir, name, 'seeded'), { force: true })
+  const { code, output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
+  assert.equal(code, 1, output)
+  assert.match(output, /WARNING: .*replication\.token": it was deleted/)
+  assert.match(output, /^Resume .*dc2\/mesh-gateway\.token": it was deleted.*\nhint: remove that file/m)
+
+  for (const file of files) rmSync(join(dataDir, `${file}.token`))
+  running = await up(dataDir)
+  for (const secret of revoked) assert.equal((await ask('GET', 'acl/token/self', secret)).status, 403)
+  assert.match(running.output, /no intention allows it any more\.\nhint: .*intention create/)
+  assert.ok(readFileSync(join(dataDir, 'dc2', 'server.json'), 'utf8').includes(secretOf('dc1/replication')))
+})
