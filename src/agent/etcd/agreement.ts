@@ -2,7 +2,7 @@
  * Waiting for the other servers until there is an etcd to bootstrap with them or to join.
  */
 import type { Clock, Logger, Random } from '#base'
-import { Bootstrap, type Decision, type MarkedMember } from './bootstrap.ts'
+import { Bootstrap, type Decision, type InitialMember } from './bootstrap.ts'
 import type { EtcdPeers } from './peers.ts'
 
 /** How long the LAN pool may be silent before it is looked at again. */
@@ -26,7 +26,7 @@ export interface AgreementDependencies {
  * @throws the reason of the signal
  */
 export async function agree(
-  self: MarkedMember,
+  self: InitialMember,
   expect: number,
   { peers, clock, random, log, signal }: AgreementDependencies,
 ): Promise<Exclude<Decision, { kind: 'wait' }>> {

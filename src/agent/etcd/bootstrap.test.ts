@@ -2,6 +2,7 @@
  * The bootstrap of etcd, transition by transition and as a seeded simulation in which servers see old states of each other.
  */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { type Random, seededRandom, shuffled } from '#base'
 import { Bootstrap, type Decision } from './bootstrap.ts'
@@ -20,27 +21,16 @@ class Server {
   said: EtcdCandidate
   decision: Decision | undefined
 
-  readonly #mark: string
-
-  constructor(name: string, expect: number, mark = name) {
+  constructor(name: string, expect: number, life = '') {
     this.name = name
-    this.#mark = mark
     let nonces = 0
-    this.bootstrap = new Bootstrap({ name, peerUrl: peerUrl(name), mark }, expect, () => `${name}-${++nonces}`)
+    this.bootstrap = new Bootstrap({ name, peerUrl: peerUrl(name) }, expect, () => `${life}${name}-${++nonces}`)
     this.said = this.#candidate('waiting')
   }
 
   #candidate(phase: EtcdPhase, proposal = ''): EtcdCandidate {
     const { name } = this
-    return {
-      name,
-      phase,
-      clientUrl: clientUrl(name),
-      peerUrl: peerUrl(name),
-      nonce: this.bootstrap.nonce,
-      proposal,
-      mark: this.#mark,
-    }
+    return { name, phase, clientUrl: clientUrl(name), peerUrl: peerUrl(name), nonce: this.bootstrap.nonce, proposal }
   }
 
   look(others: readonly EtcdCandidate[]): Decision {
@@ -156,7 +146,6 @@ test('a server with data that is not ready yet keeps the others from bootstrappi
     peerUrl: peerUrl('s9'),
     nonce: '',
     proposal: '',
-    mark: '',
   }
   const servers = ['s1', 's2', 's3'].map((name) => new Server(name, 3))
   for (let round = 0; round < 5; round++) {
@@ -216,9 +205,12 @@ function simulate(random: Random, expect: number, count: number, blindness: numb
 /** How many etcds have a quorum of their first members. */
 function quorums(servers: Iterable<Server>): number {
   const started = new Map<string, { members: number; has: number }>()
+  const tokens = new Map<string, string>()
   for (const { decision } of servers) {
     if (decision?.kind !== 'bootstrap') continue
     const { token, members } = decision
+    assert.equal(tokens.get(JSON.stringify(members)) ?? token, token, 'the same members have two tokens')
+    tokens.set(JSON.stringify(members), token)
     const has = (started.get(token)?.has ?? 0) + 1
     started.set(token, { members: members.length, has })
   }
@@ -246,13 +238,22 @@ for (const { blindness, least } of [
   })
 }
 
-test('servers that begin anew in other data directories bootstrap another etcd, and with earlier releases the one that those do', () => {
-  const tokenWith = (...marks: string[]) => {
-    const servers = marks.map((mark, n) => new Server(`s${n}`, 3, mark))
-    settle(servers)
-    assert.equal(new Set(servers.map(tokenOf)).size, 1)
-    return servers.map(tokenOf)[0] ?? assert.fail('nobody bootstraps')
-  }
-  assert.notEqual(tokenWith('a', 'b', 'c'), tokenWith('a', 'b', 'd'))
-  assert.equal(tokenWith('a', 'b', ''), tokenWith('', '', ''))
+test('servers that begin anew under the same names bootstrap another etcd, but finish one that was begun', () => {
+  const begin = (life: string) => ['s1', 's2', 's3'].map((name) => new Server(name, 3, life))
+  const [lost, rebuilt] = [begin('first'), begin('second')]
+  for (const servers of [lost, rebuilt]) settle(servers)
+  assert.equal(new Set(rebuilt.map(tokenOf)).size, 1)
+  assert.notDeepEqual(rebuilt.map(tokenOf), lost.map(tokenOf))
+
+  const emptied = [...lost.slice(0, 1), ...begin('third').slice(1)]
+  settle(emptied)
+  assert.deepEqual(emptied.map(tokenOf), lost.map(tokenOf))
+})
+
+test('with a server of an earlier release, the token is the one that it makes', () => {
+  const [server, earlier] = [new Server('s1', 2), { ...new Server('s2', 2).said, nonce: '0a1b' }]
+  server.look([earlier])
+  server.look([{ ...earlier, proposal: server.said.proposal }])
+  const members = `s1 ${peerUrl('s1')}\ns2 ${peerUrl('s2')}`
+  assert.equal(tokenOf(server), createHash('sha256').update(members).digest('hex').slice(0, 16))
 })

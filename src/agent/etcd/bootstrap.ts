@@ -13,21 +13,25 @@
  *
  * So of two proposals that share a server, at most one gets the quorum of etcd. Servers that have never seen each other
  * cannot know better: as with Consul, `bootstrap_expect` should be more than half of the servers.
+ *
+ * etcd makes the IDs of cluster and members from a token. It begins with a digest of the members, by which a server knows that it is
+ * one of them, and ends with a part of the proposal, which never comes again: else a member of a cluster that was lost could be elected,
+ * with its old log, in one that is bootstrapped under the same names.
  */
 import { createHash } from 'node:crypto'
 import type { EtcdCandidate } from './candidates.ts'
 
 /** Proposals that are remembered. */
 const MAX_PROPOSALS = 64
+/** Begins each nonce but those of earlier releases, for which the token is the digest of the members alone. */
+const NONCE_MARK = '+'
+const UNIQUE_CHARACTERS = 8
 
 /** A server that is a member of etcd from the beginning. */
 export interface InitialMember {
   readonly name: string
   readonly peerUrl: string
 }
-
-/** The same with what tells its data directory from others that it has had. */
-export type MarkedMember = InitialMember & Pick<EtcdCandidate, 'mark'>
 
 /** What a server does next: it waits, bootstraps etcd with others, or joins an etcd that runs. */
 export type Decision =
@@ -44,12 +48,13 @@ interface Proposal {
   readonly view: string
   readonly names: ReadonlySet<string>
   readonly members: readonly InitialMember[]
-  readonly token: string
+  /** How its token begins. */
+  readonly digest: string
 }
 
 /** Decides, from what all servers tell by gossip, who bootstraps etcd. */
 export class Bootstrap {
-  readonly #self: MarkedMember
+  readonly #self: InitialMember
   readonly #expect: number
   readonly #newNonce: () => string
   readonly #proposals: Proposal[] = []
@@ -60,7 +65,7 @@ export class Bootstrap {
    * @param expect - how many servers bootstrap etcd together; 0: this one only joins
    * @param newNonce - never returns the same twice
    */
-  constructor(self: MarkedMember, expect: number, newNonce: () => string) {
+  constructor(self: InitialMember, expect: number, newNonce: () => string) {
     this.#self = self
     this.#expect = expect
     this.#newNonce = newNonce
@@ -76,12 +81,12 @@ export class Bootstrap {
     const running = others.filter(({ phase }) => phase === 'member')
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }
     const seen = [...others, this.#self].sort((a, b) => (a.name < b.name ? -1 : 1))
-    const view = markedListOf(seen)
-    if (view !== this.#view) this.#nonce = this.#newNonce()
+    const view = listOf(seen)
+    if (view !== this.#view) this.#nonce = NONCE_MARK + this.#newNonce()
     this.#view = view
     const members = seen.slice(0, this.#expect).map(({ name, peerUrl }) => ({ name, peerUrl }))
     const names = new Set(seen.map(({ name }) => name))
-    const own: Proposal = { view, names, members, token: tokenOf(seen.slice(0, this.#expect)) }
+    const own: Proposal = { view, names, members, digest: digest(listOf(members)) }
     const bootstrapping = others.filter(({ phase }) => phase === 'bootstrapping')
     if (bootstrapping.length > 0) return this.#adopted(bootstrapping, own) ?? this.#silent(names)
     const gone = this.#gone(names)
@@ -90,7 +95,8 @@ export class Bootstrap {
     this.#remember(own)
     const unanimous = others.every((other) => other.proposal === proposal)
     if (!unanimous || !this.#isIn(members)) return { kind: 'wait', proposal, present: seen.length, gone: [] }
-    return { kind: 'bootstrap', token: own.token, members }
+    const isUnique = others.every(({ nonce }) => nonce.startsWith(NONCE_MARK))
+    return { kind: 'bootstrap', token: own.digest + (isUnique ? proposal.slice(0, UNIQUE_CHARACTERS) : ''), members }
   }
 
   #silent(names: ReadonlySet<string>, gone: readonly string[] = []): Decision {
@@ -112,8 +118,8 @@ export class Bootstrap {
   #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): Decision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))
     if (different.length > 0) return undefined
-    const at = this.#proposals.findIndex((made) => made.token === token)
-    const adopted = this.#proposals[at] ?? (own.token === token ? own : undefined)
+    const at = this.#proposals.findIndex((made) => token.startsWith(made.digest))
+    const adopted = this.#proposals[at] ?? (token.startsWith(own.digest) ? own : undefined)
     const isWithout = ({ names }: Proposal) => bootstrapping.some(({ name }) => !names.has(name))
     if (adopted === undefined || this.#proposals.slice(at + 1).some(isWithout)) return undefined
     return this.#isIn(adopted.members) ? { kind: 'bootstrap', token, members: adopted.members } : undefined
@@ -137,18 +143,6 @@ export class Bootstrap {
 
 function listOf(servers: readonly InitialMember[]): string {
   return servers.map(({ name, peerUrl }) => `${name} ${peerUrl}`).join('\n')
-}
-
-function markedListOf(servers: readonly MarkedMember[]): string {
-  return `${listOf(servers)}\n${servers.map(({ mark }) => mark).join(' ')}`
-}
-
-/**
- * etcd makes the IDs of cluster and members from this. Servers that begin anew in new data directories must get others, or a member of
- * the lost cluster could be elected in theirs, with its old log. Earlier releases know no marks, and all need the same token.
- */
-function tokenOf(members: readonly MarkedMember[]): string {
-  return digest(members.every(({ mark }) => mark !== '') ? markedListOf(members) : listOf(members))
 }
 
 function digest(text: string): string {

@@ -26,7 +26,6 @@ function server(number: number, schema: number | undefined, phase: EtcdPhase = '
     peerUrl: `https://10.0.0.${number}:2380`,
     nonce: '',
     proposal: '',
-    mark: '',
   })
   const tags = { ...serverTags({ ...SERVER, ...(schema === undefined ? {} : { schema }) }), etcd }
   return { name: `s${number}`, address: `10.0.0.${number}`, port: 8301, status: 'alive', tags, ...VERSIONS }

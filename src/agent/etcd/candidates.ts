@@ -24,13 +24,11 @@ export interface EtcdCandidate {
   readonly nonce: string
   /** While it waits, what it proposes; while it bootstraps, the token of the new etcd; otherwise empty. */
   readonly proposal: string
-  /** The beginning of its node ID, which tells its data directory from earlier ones; empty where it is of an earlier release. */
-  readonly mark: string
 }
 
 /** Short, because all tags together have 512 bytes: the peer URL is the client URL with another port. */
-export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal, mark }: Omit<EtcdCandidate, 'name'>): string {
-  return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal, mark].join(' ')
+export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
+  return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')
 }
 
 /** The servers of this datacenter that are alive and tell how far they are. */
@@ -54,8 +52,8 @@ export function looksAfterEtcd(clientUrl: string, others: readonly Member[], dat
 
 /** Reads what a server says of its member of etcd in its gossip tag; undefined for a text that says nothing of it. */
 export function parseTag(name: string, tag: string): EtcdCandidate | undefined {
-  const [said, clientUrl = '', peerPort = '', nonce = '', proposal = '', mark = ''] = tag.split(' ')
+  const [said, clientUrl = '', peerPort = '', nonce = '', proposal = ''] = tag.split(' ')
   const phase = PHASES.find((each) => each === said)
   if (phase === undefined || !/^https?:\/\/[^/,]+:\d{1,5}$/.test(clientUrl) || !/^\d{1,5}$/.test(peerPort)) return
-  return { name, phase, clientUrl, peerUrl: clientUrl.replace(/\d+$/, peerPort), nonce, proposal, mark }
+  return { name, phase, clientUrl, peerUrl: clientUrl.replace(/\d+$/, peerPort), nonce, proposal }
 }

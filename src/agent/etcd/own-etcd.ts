@@ -52,7 +52,6 @@ export interface OwnEtcdDependencies {
 }
 
 const TOKEN_BYTES = 8
-const MARK_CHARACTERS = 8
 
 /** What a member is started with, beside who it is. */
 interface Run {
@@ -88,7 +87,7 @@ export class OwnEtcd {
     const peerUrl = `${scheme}://${formatHostPort(this.#host, store.peerPort)}`
     this.#self = { name: config.nodeName, peerUrl }
     this.#directory = new EtcdDirectory(dataDir)
-    const own = { clientUrl: this.#clientUrl, peerUrl, mark: this.#mark }
+    const own = { clientUrl: this.#clientUrl, peerUrl }
     this.#peers = new EtcdPeers({ own, datacenter: config.datacenter }, dependencies)
     this.identity = memberIdentity(identity, serverNameOf(config))
     this.#membership = new EtcdMembership({ endpoints: [this.#clientUrl], identity: this.identity, clock, random })
@@ -137,10 +136,6 @@ export class OwnEtcd {
   get #owner() {
     const { config, nodeId } = this.#options
     return { datacenter: config.datacenter, nodeId, name: config.nodeName }
-  }
-
-  get #mark(): string {
-    return this.#options.nodeId.slice(0, MARK_CHARACTERS)
   }
 
   get #joining() {
@@ -211,7 +206,7 @@ export class OwnEtcd {
     const { log } = this.#dependencies
     const decision = this.#options.fill
       ? this.#alone()
-      : await agree({ ...this.#self, mark: this.#mark }, this.#options.store.bootstrapServers, this.#joining)
+      : await agree(this.#self, this.#options.store.bootstrapServers, this.#joining)
     if (decision.kind === 'bootstrap') {
       const { members, token } = decision
       log.info('bootstrapping etcd', { servers: members.map(({ name }) => name).join(',') })

@@ -5,19 +5,21 @@ import type { Clock } from '#base'
 import type { GossipPool } from '#gossip'
 import { candidatesAmong, ETCD_TAG, type EtcdCandidate, type EtcdPhase, looksAfterEtcd, tagOf } from './candidates.ts'
 
-/** What this server says of itself in every phase. */
-type Own = Pick<EtcdCandidate, 'clientUrl' | 'peerUrl' | 'mark'>
+export interface EtcdUrls {
+  readonly clientUrl: string
+  readonly peerUrl: string
+}
 
 /** Tells the LAN pool how far this server has come with its member of etcd, and knows what the others say. */
 export class EtcdPeers {
-  readonly #own: Own
+  readonly #own: EtcdUrls
   readonly #datacenter: string
   readonly #lan: GossipPool
   readonly #clock: Clock
   #told = ''
 
   constructor(
-    { own, datacenter }: { own: Own; datacenter: string },
+    { own, datacenter }: { own: EtcdUrls; datacenter: string },
     { lan, clock }: { lan: GossipPool; clock: Clock },
   ) {
     this.#own = own

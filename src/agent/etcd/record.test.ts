@@ -107,7 +107,6 @@ test('parseTag() reads what tagOf() writes, and nothing that is none, whatever b
     peerUrl: 'https://[fd00::1]:2380',
     nonce: 'n',
     proposal: 'abc',
-    mark: 'm',
   } as const
   assert.deepEqual(parseTag('s1', tagOf(said)), said)
   const silent = { ...said, phase: 'member', nonce: '', proposal: '' } as const
