@@ -328,7 +328,7 @@ test('tokens are not linked to a weak copy that an attempt has got before it was
     assert.equal((await pair.dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
 })
 
-test('where another token links to that copy, so that it stays, they go', async () => {
+test('where another token links to that copy, so that it stays until the decision, they go, and new ones get the repaired one', async () => {
   const Policies = [link(await getWeakCopy())]
   const { state } = pair.dc2
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: id(5), SecretID: id(5), Local: true, Policies })))
@@ -338,4 +338,8 @@ test('where another token links to that copy, so that it stays, they go', async 
     local.map(({ AccessorID }) => AccessorID),
     [id(5)],
   )
+  secrets = []
+  await makeTokens()
+  for (const secret of secrets)
+    assert.equal((await pair.dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
 })

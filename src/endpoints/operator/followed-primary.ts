@@ -19,7 +19,7 @@ import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
 import { knownBy, mayBe, NONE_COPIED, namesCopies } from './copied-primary.ts'
 import { asking, keepOwnData } from './keep-own-data.ts'
-import { getCopies, linkToCopies } from './kept-copies.ts'
+import { getCopies, linkToCopies, renewalOf } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
 import { ownData } from './own-data.ts'
 
@@ -85,6 +85,7 @@ export const followPrimary = writeOperation({
     copies ??= KeptCopies.of()
     const there = await getCopies(context, copies, tokenThere).catch(refused)
     if (isAsked) await requireOffered()
+    const renew = state.read((tx) => renewalOf(tx, copies, there)).value
     const { decided, deleted } = await linkToCopies(state, {
       datacenter: context.datacenter,
       copies,
@@ -92,6 +93,7 @@ export const followPrimary = writeOperation({
       check: offered,
       decide(tx) {
         const before = offered(tx)
+        renew(tx)
         const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
         const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
         // Tokens that are written until the first copying are linked to the copies, too (acl/common.ts).

@@ -1,7 +1,7 @@
 /**
  * The copies in the primary of what this datacenter has made (keep-own-data.ts): they take its place once the primary is followed.
  */
-import { builtinPolicyById, policiesInForce, roleHash, tokenHash } from '#acl'
+import { builtinPolicyById, policiesInForce, policyHash, roleHash, tokenHash } from '#acl'
 import { messageOf } from '#base'
 import { ACLPolicyBatchGetRequest, ACLRoleBatchGetRequest, type ACLToken, type KeptCopies } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
@@ -17,6 +17,8 @@ import type { InPrimary } from './lost-denials.ts'
 
 /** Tokens that one transaction links anew; their descriptions may be long. */
 const TOKENS_PER_COMMIT = 8
+/** The indexes of the primary mean nothing here. */
+const ANEW = { CreateIndex: 0, ModifyIndex: 0 }
 
 const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
 
@@ -53,7 +55,6 @@ function withoutAccessControl(error: unknown, copies: KeptCopies): InPrimary {
 async function getCopiesWith(Token: string, context: CallContext, copies: KeptCopies): Promise<InPrimary> {
   const { state, acl } = context
   const ask = asking(context, Token)
-  const anew = { CreateIndex: 0, ModifyIndex: 0 }
   // Logins go on making tokens meanwhile, which may link to anything.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
@@ -82,17 +83,42 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
   const inUse = state.read((tx) => idsInUse(tx, roleCopies)).value
   for (const policy of policies.filter(({ ID }) => policyCopies.has(ID))) {
     await state.write((tx) => {
-      if (!inUse.has(policy.ID) || tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy({ ...policy, ...anew })
+      if (!inUse.has(policy.ID) || tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy({ ...policy, ...ANEW })
     })
   }
   for (const role of ofCopies) {
     await state.write((tx) => {
-      if (!inUse.has(role.ID) || tx.aclRoles.get(role.ID) === undefined) tx.putAclRole({ ...role, ...anew })
+      if (!inUse.has(role.ID) || tx.aclRoles.get(role.ID) === undefined) tx.putAclRole({ ...role, ...ANEW })
     })
   }
   return {
     policies: new Map(policies.map((policy) => [policy.ID, policy])),
     roles: new Map(roles.map((role) => [role.ID, role])),
+  }
+}
+
+/**
+ * Returns what brings the copies up to date that were left as they are because tokens link to them. It belongs into the transaction of
+ * the decision: by then no token is left that loses a denial by it, and from then on new tokens get these copies.
+ */
+export function renewalOf(tx: ReadTx, copies: KeptCopies, there: InPrimary | undefined): (tx: WriteTx) => void {
+  const outdated = <T>(
+    ids: KeptCopies['Policies'],
+    now: ReadonlyMap<string, T> | undefined,
+    isHere: (one: T) => boolean,
+  ) =>
+    Object.values(ids ?? {})
+      .flatMap((id) => now?.get(id) ?? [])
+      .filter((one) => !isHere(one))
+  const policies = outdated(copies.Policies, there?.policies, (policy) =>
+    policyHash(tx.aclPolicies.get(policy.ID) ?? policy).equals(policyHash(policy)),
+  )
+  const roles = outdated(copies.Roles, there?.roles, (role) =>
+    roleHash(tx.aclRoles.get(role.ID) ?? role).equals(roleHash(role)),
+  )
+  return (deciding) => {
+    for (const policy of policies) deciding.putAclPolicy({ ...policy, ...ANEW })
+    for (const role of roles) deciding.putAclRole({ ...role, ...ANEW })
   }
 }
 
