@@ -110,7 +110,8 @@ export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
   const secure =
     !address.includes('://') &&
     (env.CONSUL_HTTP_SSL ? /^(1|t|true)$/i.test(env.CONSUL_HTTP_SSL) : caPem !== undefined && HTTPS_PORT.test(address))
-  if (secure || /^https:\/\//i.test(address)) refuseEmptyCa(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
+  if (secure || URL.parse(address)?.protocol === 'https:')
+    refuseEmptyCa(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
   const certPem = file('client-cert', 'CONSUL_CLIENT_CERT')
   const keyPem = file('client-key', 'CONSUL_CLIENT_KEY')
   if (keyPem !== undefined) privateKeyFromPem(keyPem, 'client-key')
