@@ -4,7 +4,7 @@
  * A secondary gets nothing but the federation secret of the primary.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { basename, join, sep } from 'node:path'
+import { join, sep } from 'node:path'
 import { systemClock, systemRandom } from '#base'
 import {
   certificateFacts,
@@ -102,9 +102,18 @@ export function isSetUp(plan: DatacenterPlan): boolean {
 /** Whether the first start has made all that the datacenter begins with. What is missing since then, its user removed. */
 export function isSeeded(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
-  if (!serversOf(plan).some((_, position) => existsSync(files.server(position).data))) return false
+  if (!serversOf(plan).some((_, position) => existsSync(dataDirOf(files.server(position))))) return false
   // Earlier releases left no marker, but wrote these files only after that point.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
+}
+
+/** Where a server keeps its data, which its user may have moved. What is wrong with its configuration is for the server to say. */
+function dataDirOf({ config, data }: { readonly config: string; readonly data: string }): string {
+  try {
+    return String(JSON.parse(readFileSync(config, 'utf8')).data_dir ?? data)
+  } catch {
+    return data
+  }
 }
 
 export function markSeeded(plan: DatacenterPlan): void {
@@ -156,7 +165,7 @@ export function setUp(plan: DatacenterPlan, material: DatacenterMaterial, etcd: 
 }
 
 /** Changes values in the configuration of each server, and keeps whatever else its user wrote there. */
-function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string, position: number) => string): void {
+function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) => string): void {
   for (const position of serversOf(plan).keys()) {
     const { config } = filesOf(plan).server(position)
     const held = readFileSync(config, 'utf8')
@@ -164,7 +173,7 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string, 
     const amended = held.replace(
       /"(\w+)"(\s*:\s*)("(?:[^"\\\n]|\\["\\])*")/g,
       (_, key: string, colon: string, value: string) => {
-        return `"${key}"${colon}${JSON.stringify(amend(key, String(JSON.parse(value)), position))}`
+        return `"${key}"${colon}${JSON.stringify(amend(key, String(JSON.parse(value))))}`
       },
     )
     if (amended === held) continue
@@ -174,16 +183,11 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string, 
   }
 }
 
-/** Points the servers at the files beside their configuration: the directory may have been moved, or be a copy. */
-export function followDirectory(plan: DatacenterPlan): void {
-  const files = filesOf(plan)
-  amendConfigs(plan, (key, value, position) => {
-    const { data } = files.server(position)
-    const paths = { data_dir: data, ca_file: files.caCert, cert_file: files.cert, key_file: files.key }
-    const here = new Map(Object.entries(paths)).get(key)
-    // A path that ends otherwise was chosen by the user.
-    return here !== undefined && value.endsWith(join(sep, plan.name, basename(here))) ? here : value
-  })
+/** Points the servers at the files of a directory that was moved, or is a copy. Paths elsewhere were chosen by the user. */
+export function followDirectory(plan: DatacenterPlan, former: string): void {
+  amendConfigs(plan, (_, value) =>
+    value.startsWith(former + sep) ? plan.directory + value.slice(former.length) : value,
+  )
 }
 
 /** Gives the servers of a secondary the replication token that has taken the place of `former`. */

@@ -21,7 +21,6 @@ import {
   type DatacenterMaterial,
   etcdBinary,
   filesOf,
-  followDirectory,
   isSeeded,
   isSetUp,
   markSeeded,
@@ -111,10 +110,7 @@ export class FederationRun {
     if (!primary) return
     const resumed = isSetUp(primary)
     const etcd = etcdBinary(this.#options.env)
-    for (const plan of this.#options.plan.datacenters.filter(isSetUp)) {
-      followDirectory(plan)
-      renewCertificate(plan)
-    }
+    for (const plan of this.#options.plan.datacenters.filter(isSetUp)) renewCertificate(plan)
     if (!resumed) setUp(primary, newPrimaryMaterial(primary.name, this.#options.plan), etcd)
     this.#options.progress(`${primary.name}: ${resumed ? 'resuming' : 'starting'} the primary datacenter`)
     await this.#startDatacenter(primary)
@@ -189,6 +185,14 @@ export class FederationRun {
     const { name, primary } = plan
     const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readToken(plan, owner)
     if (primary) {
+      if (this.#seeded.has(plan) && isDue('bootstrap')) {
+        const { effect, remedy } = lossOf('bootstrap')
+        throw localError('UP_REVOKED', {
+          path: filesOf(plan).token('bootstrap'),
+          reason: `there is none, and ${effect}`,
+          remedy,
+        })
+      }
       if (isDue('bootstrap')) {
         await this.#as(plan, undefined, (client) =>
           this.#until(`the bootstrap of access control in ${name}`, () => bootstrap(client, plan)),
@@ -198,7 +202,8 @@ export class FederationRun {
       for (const seeded of this.#seeded) await this.#nameRevoked(plan, seeded)
     }
     const due = ownersIn(plan).filter(isDue)
-    const token = primary ? this.#managementToken : this.#replicationToken(plan)
+    // The replication token of the federation secret may have been revoked since the first start.
+    const token = primary || this.#seeded.has(plan) ? this.#managementToken : this.#replicationToken(plan)
     await this.#as(plan, token, (client) =>
       this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
     )

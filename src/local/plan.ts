@@ -231,7 +231,7 @@ function isPlan(value: unknown): value is LocalPlan {
 }
 
 /**
- * The plan that a data directory holds; undefined when it holds none.
+ * The plan that a data directory holds, with the directories where they were last; undefined when it holds none.
  *
  * @throws UP_PLAN_UNREADABLE
  */
@@ -245,13 +245,11 @@ export function readPlan(root: string): LocalPlan | undefined {
     throw localError('UP_PLAN_UNREADABLE', { path, reason: messageOf(error) }, error)
   }
   if (!isPlan(parsed)) throw localError('UP_PLAN_UNREADABLE', { path, reason: 'it is no plan of a federation' })
-  // The directory may have been moved or copied; `followDirectory` tells the servers so.
   return {
     ...parsed,
     datacenters: parsed.datacenters.map((entry, index) => ({
       ...entry,
       primary: index === 0,
-      directory: join(root, entry.name),
     })),
   }
 }

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { aborted, systemClock } from '#base'
 import { inspectEtcd } from '#store'
-import { etcdBinary, filesOf } from './datacenter-files.ts'
+import { etcdBinary, filesOf, followDirectory, isSetUp } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import { FederationRun } from './federation-run.ts'
 import { type LocalPlan, makePlan, parseDatacenters, readPlan, requirePortsFree, savePlan, serversOf } from './plan.ts'
@@ -108,7 +108,7 @@ async function planFor(root: string, options: UpOptions): Promise<LocalPlan> {
       }
     }
     await requirePortsFree(held)
-    return held
+    return movedTo(root, held)
   }
   const names = parseDatacenters(options.datacenters ?? DEFAULT_DATACENTERS)
   const safeguards = { acls: options.acls ?? true, gossipEncryption: options.gossipEncryption ?? true }
@@ -169,4 +169,14 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
   options.print(`Federation secret: ${filesOf(primary).secret}`)
   if (tokenFile !== undefined) options.print(`Bootstrap token: ${tokenFile} (all rights; read by you alone)`)
   options.print('\nCtrl-C stops everything.')
+}
+
+/** The plan of a directory that may have been moved or copied; its servers are told so. */
+function movedTo(root: string, held: LocalPlan): LocalPlan {
+  const moved = held.datacenters.map((former) => ({ former, plan: { ...former, directory: join(root, former.name) } }))
+  if (moved.every(({ former, plan }) => former.directory === plan.directory)) return held
+  for (const { former, plan } of moved) if (isSetUp(plan)) followDirectory(plan, former.directory)
+  const plan = { ...held, datacenters: moved.map((each) => each.plan) }
+  savePlan(root, plan)
+  return plan
 }

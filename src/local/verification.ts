@@ -17,6 +17,7 @@ const MAX_OUTPUT_BYTES = 1024 * 1024
 const POLL_MS = 50
 /** Commands end with the same status whatever went wrong, so only their words tell these cases from a failure. */
 const NO_INTENTION = /Intention not found/
+const WRITTEN_AS_ENTRY = /cannot use legacy intention API/
 const INTENTION_EXISTS = /defines ".*" more than once/
 
 export interface VerifyOptions {
@@ -154,6 +155,11 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     // The user has written one meanwhile.
     rmSync(denial)
     return false
+  }
+  if (created.code !== 0 && WRITTEN_AS_ENTRY.test(created.output)) {
+    rmSync(denial)
+    options.print(`\nThe call from ${pair.join(' to ')} is left alone: you have written the intentions of ${pair[1]}.`)
+    return true
   }
   const denied = created.code === 0 && (await callUntil(at, 'refused', options))
   const deleted = await shown(at, ['intention', 'delete', ...pair], options)

@@ -2,9 +2,9 @@
  * `hanse up -data-dir` after its user has changed things: the place of the directory, and who may do what.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
 import { HANSE, type Program, Programs } from '../support/programs.ts'
 
@@ -25,9 +25,13 @@ async function up(directory: string): Promise<Program> {
   return program
 }
 
-function ask(method: string, path: string, token = secretOf('dc1/bootstrap')): Promise<Response> {
+function ask(method: string, path: string, token = secretOf('dc1/bootstrap'), body?: string): Promise<Response> {
   const { http } = JSON.parse(readFileSync(join(dataDir, 'dc1', 'server.json'), 'utf8')).ports
-  return fetch(`http://127.0.0.1:${http}/v1/${path}`, { method, headers: { 'X-Consul-Token': token } })
+  return fetch(`http://127.0.0.1:${http}/v1/${path}`, {
+    method,
+    ...(body && { body }),
+    headers: { 'X-Consul-Token': token },
+  })
 }
 
 let running: Program
@@ -49,6 +53,11 @@ test('hanse up does not restore what was revoked, says what is missing, and make
   assert.equal((await ask('DELETE', 'connect/intentions/exact?source=*&destination=hello-dc2')).status, 200)
   await running.stop()
 
+  // Its data are in a place of the user's choice, which ends as their own did.
+  const [config, data] = [join(dataDir, 'dc1', 'server.json'), join(root, 'big', 'dc1', 'data')]
+  mkdirSync(dirname(data), { recursive: true })
+  renameSync(join(dataDir, 'dc1', 'data'), data)
+  writeFileSync(config, JSON.stringify({ ...JSON.parse(readFileSync(config, 'utf8')), data_dir: data }))
   // As an earlier release has left it.
   for (const name of ['dc1', 'dc2']) rmSync(join(dataDir, name, 'seeded'), { force: true })
   const { code, output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
@@ -61,4 +70,15 @@ test('hanse up does not restore what was revoked, says what is missing, and make
   for (const secret of revoked) assert.equal((await ask('GET', 'acl/token/self', secret)).status, 403)
   assert.match(running.output, /no intention allows it any more\.\nhint: .*intention create/)
   assert.ok(readFileSync(join(dataDir, 'dc2', 'server.json'), 'utf8').includes(secretOf('dc1/replication')))
+})
+
+test('hanse up verifies beside an intention as the web interface writes it, and makes no bootstrap token anew', async () => {
+  const exact = 'connect/intentions/exact?source=hello-dc1&source-datacenter=dc1&destination=hello-dc2'
+  assert.equal((await ask('PUT', exact, undefined, '{"Action":"allow"}')).status, 200)
+  await running.stop()
+  const verified = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
+  assert.match(verified.output, /is left alone: .*\n\nVerified: /)
+  rmSync(join(dataDir, 'dc1', 'bootstrap.token'))
+  const { output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
+  assert.match(output, /bootstrap\.token": there is none/)
 })
