@@ -343,3 +343,24 @@ test('where another token links to that copy, so that it stays until the decisio
   for (const secret of secrets)
     assert.equal((await pair.dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
 })
+
+test('a token goes whose role stays, and would name only a copy that the decision makes weaker', async () => {
+  await keepAllButOne()
+  const { dc1, dc2 } = pair
+  const copy = dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value ?? assert.fail()
+  const shared = (policy: string) => ACLRole.of({ ID: id(6), Name: 'shared', Policies: [link(policy)] })
+  // As a failed attempt leaves it; since then the primary has moved the denial to another policy.
+  await dc2.state.write((tx) => {
+    tx.putAclPolicy({ ...copy, CreateIndex: 0 })
+    tx.putAclRole(shared(copy.ID))
+    const links = { Policies: [link(READ_ONLY)], Roles: [link(id(6))] }
+    tx.putAclToken(ACLToken.of({ AccessorID: id(5), SecretID: id(5), Local: true, ...links }))
+  })
+  await dc1.state.write((tx) => {
+    tx.putAclPolicy({ ...copy, ID: id(7), Name: 'moved' })
+    tx.putAclPolicy({ ...copy, Rules: '' })
+    tx.putAclRole(shared(id(7)))
+  })
+  await follow()
+  assert.equal(dc2.state.read((tx) => tx.aclTokens.get(id(5))).value, undefined)
+})

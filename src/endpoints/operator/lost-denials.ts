@@ -35,6 +35,7 @@ export function losesDenial(
   const known = new Map<string, boolean>()
   const rulesOf = (token: ACLToken, stored: LinkedObjects) =>
     new Set(policiesInForce(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
+  const ofCopies = new Set(copies.values())
   const later = (id: string) => copies.get(id) ?? id
   const relinked = (links: ACLToken['Policies']) => links?.map((link) => ({ ...link, ID: later(link.ID) })) ?? null
   const inPrimary: LinkedObjects = {
@@ -47,8 +48,12 @@ export function losesDenial(
       role: (id) => tx.aclRoles.get(id),
     }
     const before = rulesOf(token, here)
-    // Until the first copying it has the copies that are here, which an earlier attempt may have got when they said something else.
-    const meanwhile = rulesOf({ ...token, Policies: relinked(token.Policies), Roles: relinked(token.Roles) }, here)
+    // Until the first copying it has what is here: the copies as an earlier attempt may have got them, and as the decision renews them.
+    const renewed: LinkedObjects = {
+      policy: (id) => (ofCopies.has(id) ? there?.policies.get(id) : undefined) ?? here.policy(id),
+      role: (id) => (ofCopies.has(id) ? there?.roles.get(id) : undefined) ?? here.role(id),
+    }
+    const linked = { ...token, Policies: relinked(token.Policies), Roles: relinked(token.Roles) }
     const after = rulesOf(token, inPrimary)
     const isLost = (kept: ReadonlySet<string>) => {
       const lost = [...before].filter((rules) => !kept.has(rules))
@@ -59,7 +64,7 @@ export function losesDenial(
         return true
       }
     }
-    if (isLost(meanwhile)) return true
+    if (isLost(rulesOf(linked, here)) || isLost(rulesOf(linked, renewed))) return true
     // What several policies allow, one of them allows by itself.
     return isLost(after) || (there === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
   }
