@@ -102,18 +102,16 @@ export function isSetUp(plan: DatacenterPlan): boolean {
 /** Whether the first start has made all that the datacenter begins with. What is missing since then, its user removed. */
 export function isSeeded(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
-  if (!serversOf(plan).some((_, position) => existsSync(dataDirOf(files.server(position))))) return false
   // Earlier releases left no marker, but wrote these files only after that point.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
 }
 
-/** Where a server keeps its data, which its user may have moved. What is wrong with its configuration is for the server to say. */
-function dataDirOf({ config, data }: { readonly config: string; readonly data: string }): string {
-  try {
-    return String(JSON.parse(readFileSync(config, 'utf8')).data_dir ?? data)
-  } catch {
-    return data
-  }
+/** Whether all servers of a datacenter that is set up begin without data. Those in a place of the user's choice may only be out of reach. */
+export function isEmptied(plan: DatacenterPlan): boolean {
+  return serversOf(plan).every((_, position) => {
+    const { config, data } = filesOf(plan).server(position)
+    return !existsSync(data) && (!existsSync(config) || readFileSync(config, 'utf8').includes(JSON.stringify(data)))
+  })
 }
 
 export function markSeeded(plan: DatacenterPlan): void {
@@ -184,10 +182,8 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
 }
 
 /** Points the servers at the files of a directory that was moved, or is a copy. Paths elsewhere were chosen by the user. */
-export function followDirectory(plan: DatacenterPlan, former: string): void {
-  amendConfigs(plan, (_, value) =>
-    value.startsWith(former + sep) ? plan.directory + value.slice(former.length) : value,
-  )
+export function followDirectory(plan: DatacenterPlan, formerRoot: string, root: string): void {
+  amendConfigs(plan, (_, value) => (value.startsWith(formerRoot + sep) ? root + value.slice(formerRoot.length) : value))
 }
 
 /** Gives the servers of a secondary the replication token that has taken the place of `former`. */

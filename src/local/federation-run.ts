@@ -21,6 +21,7 @@ import {
   type DatacenterMaterial,
   etcdBinary,
   filesOf,
+  isEmptied,
   isSeeded,
   isSetUp,
   markSeeded,
@@ -69,11 +70,16 @@ export class FederationRun {
   readonly #spared = new Set<LocalProcess>()
   /** The datacenters whose first start was complete before this one. */
   readonly #seeded: ReadonlySet<DatacenterPlan>
+  readonly #emptied: ReadonlySet<DatacenterPlan>
   #stopping = false
 
   constructor(options: RunOptions) {
     this.#options = options
-    this.#seeded = new Set(options.plan.datacenters.filter(isSeeded))
+    const { datacenters } = options.plan
+    this.#emptied = new Set(datacenters.filter(isEmptied))
+    // All tokens are kept by the primary, so one that was revoked must stay so when a secondary loses its data.
+    const beginsAnew = [...this.#emptied].some(({ primary }) => primary)
+    this.#seeded = new Set(datacenters.filter((plan) => isSeeded(plan) && !(beginsAnew && this.#emptied.has(plan))))
   }
 
   get processes(): readonly LocalProcess[] {
@@ -207,7 +213,8 @@ export class FederationRun {
     await this.#as(plan, token, (client) =>
       this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
     )
-    if (due.includes('dns')) await this.#until(`the token of DNS in ${name}`, () => answerDns(this.client(plan), plan))
+    if (due.includes('dns') || this.#emptied.has(plan))
+      await this.#until(`the token of DNS in ${name}`, () => answerDns(this.client(plan), plan))
     this.#options.progress(`${name}: access denied by default, each program has a token of its own`)
   }
 

@@ -2,7 +2,7 @@
  * The plan of a local federation: which datacenters, which ports, where their files are. Written down, so that
  * `-data-dir` resumes where it was.
  */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { codeOf, messageOf } from '#base'
 import { localError } from './errors.ts'
@@ -200,7 +200,9 @@ export async function requirePortsFree(plan: LocalPlan): Promise<void> {
 export function savePlan(root: string, plan: LocalPlan): void {
   mkdirSync(root, { recursive: true, mode: 0o700 })
   for (const { directory } of plan.datacenters) mkdirSync(directory, { recursive: true, mode: 0o700 })
-  writeFileSync(join(root, PLAN_FILE), `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600 })
+  const path = join(root, PLAN_FILE)
+  writeFileSync(`${path}.new`, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600, flush: true })
+  renameSync(`${path}.new`, path)
 }
 
 const isEnvoyPorts = ({ grpc, admin }: EnvoyPorts): boolean =>

@@ -7,7 +7,7 @@
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { aborted, systemClock } from '#base'
 import { inspectEtcd } from '#store'
 import { etcdBinary, filesOf, followDirectory, isSetUp } from './datacenter-files.ts'
@@ -175,7 +175,7 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
 function movedTo(root: string, held: LocalPlan): LocalPlan {
   const moved = held.datacenters.map((former) => ({ former, plan: { ...former, directory: join(root, former.name) } }))
   if (moved.every(({ former, plan }) => former.directory === plan.directory)) return held
-  for (const { former, plan } of moved) if (isSetUp(plan)) followDirectory(plan, former.directory)
+  for (const { former, plan } of moved) if (isSetUp(plan)) followDirectory(plan, dirname(former.directory), root)
   const plan = { ...held, datacenters: moved.map((each) => each.plan) }
   savePlan(root, plan)
   return plan

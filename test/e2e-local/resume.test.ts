@@ -58,6 +58,7 @@ test('hanse up does not restore what was revoked, says what is missing, and make
   mkdirSync(dirname(data), { recursive: true })
   renameSync(join(dataDir, 'dc1', 'data'), data)
   writeFileSync(config, JSON.stringify({ ...JSON.parse(readFileSync(config, 'utf8')), data_dir: data }))
+  rmSync(join(dataDir, 'dc2', 'data'), { recursive: true })
   // As an earlier release has left it.
   for (const name of ['dc1', 'dc2']) rmSync(join(dataDir, name, 'seeded'), { force: true })
   const { code, output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
