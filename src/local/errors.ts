@@ -34,6 +34,12 @@ export const localError = errorTable({
       `PUT "${path}": answered ${statusCode}: ${reason}`,
     hint: () => 'the logs of all processes are in the data directory',
   },
+  UP_PRIMARY_EMPTIED: {
+    status: 409,
+    message: ({ path }: { path: string }) =>
+      `Resume the primary in "${path}": its data are gone, and other datacenters have theirs`,
+    hint: () => 'put them back, or remove the data folders of all datacenters to begin anew',
+  },
   UP_REVOKED: {
     status: 403,
     message: ({ path, reason }: { path: string; reason: string; remedy: string }) =>

@@ -77,9 +77,7 @@ export class FederationRun {
     this.#options = options
     const { datacenters } = options.plan
     this.#emptied = new Set(datacenters.filter(isEmptied))
-    // All tokens are kept by the primary, so one that was revoked must stay so when a secondary loses its data.
-    const beginsAnew = [...this.#emptied].some(({ primary }) => primary)
-    this.#seeded = new Set(datacenters.filter((plan) => isSeeded(plan) && !(beginsAnew && this.#emptied.has(plan))))
+    this.#seeded = new Set(datacenters.filter(isSeeded))
   }
 
   get processes(): readonly LocalProcess[] {

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { aborted, systemClock } from '#base'
 import { inspectEtcd } from '#store'
-import { etcdBinary, filesOf, followDirectory, isSetUp } from './datacenter-files.ts'
+import { beginAnewIfEmptied, etcdBinary, filesOf, followDirectory, isSetUp } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import { FederationRun } from './federation-run.ts'
 import { type LocalPlan, makePlan, parseDatacenters, readPlan, requirePortsFree, savePlan, serversOf } from './plan.ts'
@@ -108,7 +108,9 @@ async function planFor(root: string, options: UpOptions): Promise<LocalPlan> {
       }
     }
     await requirePortsFree(held)
-    return movedTo(root, held)
+    const plan = movedTo(root, held)
+    beginAnewIfEmptied(plan.datacenters)
+    return plan
   }
   const names = parseDatacenters(options.datacenters ?? DEFAULT_DATACENTERS)
   const safeguards = { acls: options.acls ?? true, gossipEncryption: options.gossipEncryption ?? true }
