@@ -1,20 +1,12 @@
 /** The files of a local datacenter: what is made anew when it is resumed. */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { certificateFacts, certificatesFromPem, createCertificate } from '#codec'
-import {
-  beginAnewIfEmptied,
-  filesOf,
-  isSeeded,
-  markSeeded,
-  newPrimaryMaterial,
-  renewCertificate,
-  setUp,
-} from './datacenter-files.ts'
+import { filesOf, newPrimaryMaterial, renewCertificate, setUp } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 
 const DAY_MS = 86_400_000
@@ -55,20 +47,4 @@ test('renewCertificate() replaces a certificate that ends soon, by the same auth
   assert.ok(renewed && authority)
   assert.ok(certificateFacts(renewed).notAfterMs > systemClock.wallMs() + 300 * DAY_MS)
   assert.ok(renewed.verify(authority.publicKey))
-})
-
-test('a federation begins anew only where all its data are gone, and then also after a start that broke off', async (t) => {
-  const root = mkdtempSync(join(tmpdir(), 'hanse-files-'))
-  t.after(() => rmSync(root, { recursive: true }))
-  const safeguards = { acls: true, gossipEncryption: true }
-  const { datacenters } = await makePlan(root, ['dc1', 'dc2'], { servers: 1, basePort: 20_000 }, safeguards)
-  const [primary = '', secondary = ''] = datacenters.map((plan) => filesOf(plan).server(0).data)
-  for (const data of [primary, secondary]) mkdirSync(data, { recursive: true })
-  for (const plan of datacenters) markSeeded(plan)
-  rmSync(primary, { recursive: true })
-  assert.throws(() => beginAnewIfEmptied(datacenters), { code: 'UP_PRIMARY_EMPTIED' })
-  assert.deepEqual(datacenters.map(isSeeded), [true, true])
-  rmSync(secondary, { recursive: true })
-  beginAnewIfEmptied(datacenters)
-  assert.deepEqual(datacenters.map(isSeeded), [false, false])
 })

@@ -3,7 +3,7 @@
  *
  * A secondary gets nothing but the federation secret of the primary.
  */
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
 import { systemClock, systemRandom } from '#base'
 import {
@@ -14,7 +14,6 @@ import {
   type PemPair,
 } from '#codec'
 import { type FederationSecret, federationSettings } from '#federation'
-import { localError } from './errors.ts'
 import { type DatacenterPlan, type Safeguards, type ServerPlan, serversOf } from './plan.ts'
 
 const CA_DAYS = 1825
@@ -98,41 +97,6 @@ export function isSetUp(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
   const configs = serversOf(plan).map((_, position) => files.server(position).config)
   return [files.caCert, files.caKey, files.cert, files.key, ...configs].every((path) => existsSync(path))
-}
-
-/** Earlier releases left no marker, but wrote the other file only after that point. */
-function signsOfSeeding(plan: DatacenterPlan): readonly string[] {
-  const files = filesOf(plan)
-  return [files.seeded, plan.primary ? files.secret : files.log('mesh-gateway')]
-}
-
-/** Whether the first start has made all that the datacenter begins with. What is missing since then, its user removed. */
-export function isSeeded(plan: DatacenterPlan): boolean {
-  return signsOfSeeding(plan).some((path) => existsSync(path))
-}
-
-/**
- * Makes the next start a first one where the primary's data were removed. Those of a secondary count for nothing here: the primary
- * keeps all tokens, and one that was revoked must stay so.
- *
- * @throws UP_PRIMARY_EMPTIED where a secondary has copies of them, which it would not give up
- */
-export function beginAnewIfEmptied([primary, ...secondaries]: readonly DatacenterPlan[]): void {
-  if (primary === undefined || !isSeeded(primary) || !isEmptied(primary)) return
-  if (!secondaries.every(isEmptied)) throw localError('UP_PRIMARY_EMPTIED', { path: primary.directory })
-  for (const path of [...secondaries, primary].flatMap(signsOfSeeding)) rmSync(path, { force: true })
-}
-
-/** Whether all servers of a datacenter that is set up begin without data. Those in a place of the user's choice may only be out of reach. */
-export function isEmptied(plan: DatacenterPlan): boolean {
-  return serversOf(plan).every((_, position) => {
-    const { config, data } = filesOf(plan).server(position)
-    return !existsSync(data) && (!existsSync(config) || readFileSync(config, 'utf8').includes(JSON.stringify(data)))
-  })
-}
-
-export function markSeeded(plan: DatacenterPlan): void {
-  writeFileSync(filesOf(plan).seeded, '')
 }
 
 export function readCa(plan: DatacenterPlan): PemPair {

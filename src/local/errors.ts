@@ -36,9 +36,9 @@ export const localError = errorTable({
   },
   UP_PRIMARY_EMPTIED: {
     status: 409,
-    message: ({ path }: { path: string }) =>
-      `Resume the primary in "${path}": its data are gone, and other datacenters have theirs`,
-    hint: () => 'put them back, or remove the data folders of all datacenters to begin anew',
+    message: ({ path, other }: { path: string; other: string }) =>
+      `Resume the primary in "${path}": its data are gone, and "${other}" may have its own`,
+    hint: () => 'put them back; or begin anew, in another -data-dir or by removing the data folders of all datacenters',
   },
   UP_REVOKED: {
     status: 403,

@@ -21,10 +21,7 @@ import {
   type DatacenterMaterial,
   etcdBinary,
   filesOf,
-  isEmptied,
-  isSeeded,
   isSetUp,
-  markSeeded,
   newPrimaryMaterial,
   readCa,
   renewCertificate,
@@ -42,6 +39,7 @@ import {
   serversOf,
 } from './plan.ts'
 import { HANSE, type LocalProcess, startProcess, withToken } from './processes.ts'
+import { isEmptied, isSeeded, markSeeded } from './seeding.ts'
 
 /** The pause before one of several servers that has ended is started again. */
 const RESTART_MS = 1_000
@@ -77,7 +75,7 @@ export class FederationRun {
     this.#options = options
     const { datacenters } = options.plan
     this.#emptied = new Set(datacenters.filter(isEmptied))
-    this.#seeded = new Set(datacenters.filter(isSeeded))
+    this.#seeded = new Set(datacenters.filter((plan) => isSeeded(plan, this.#primaryOf(plan))))
   }
 
   get processes(): readonly LocalProcess[] {
@@ -90,6 +88,10 @@ export class FederationRun {
     const made = this.#clientAs(plan, this.#managementToken)
     this.#clients.set(plan.name, made)
     return made
+  }
+
+  #primaryOf(plan: DatacenterPlan): DatacenterPlan {
+    return this.#options.plan.datacenters[0] ?? plan
   }
 
   #clientAs({ ports }: ServerPlan, token: string | undefined): HttpClient {
@@ -122,7 +124,7 @@ export class FederationRun {
       await this.#callThroughGateways(primary)
       if (this.#options.plan.acls) await this.#allowCalls(primary)
     }
-    markSeeded(primary)
+    markSeeded(primary, primary)
     const secret = await this.#exportSecret(primary)
     await Promise.all(
       secondaries.map(async (plan) => {
@@ -171,7 +173,7 @@ export class FederationRun {
     }
     await Promise.all(serversOf(plan).map((server) => this.#answers(plan, server)))
     if (this.#options.plan.acls) await this.#giveTokens(plan)
-    if (!plan.primary) markSeeded(plan)
+    if (!plan.primary) markSeeded(plan, this.#primaryOf(plan))
   }
 
   /** Waits until a server knows of a leader. */
