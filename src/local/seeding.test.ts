@@ -1,6 +1,6 @@
 /** When a local federation that was seeded begins anew. */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -33,7 +33,6 @@ test('only where all its data are gone, and only on the new data', async (t) => 
   markSeeded(primary, primary)
   assert.deepEqual(seeded(), [true, false], 'a start that broke off goes on')
 
-  rmSync(first, { recursive: true })
-  mkdirSync(first)
+  writeFileSync(join(first, 'node-id'), 'of a backup')
   assert.deepEqual(seeded(), [true, true], 'the old data are back')
 })

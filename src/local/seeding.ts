@@ -4,17 +4,25 @@
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { systemRandom, uuid } from '#base'
 import { filesOf } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import { type DatacenterPlan, serversOf } from './plan.ts'
 
-/** Says that a datacenter is to be seeded anew. It lies among the primary's new data, so that old ones that are put back have none. */
+/**
+ * Says that a datacenter is to be seeded anew. It lies among the primary's new data and repeats their node ID, so it does not count for
+ * old data, whether they are put in their place or copied over them.
+ */
 const dueName = ({ name }: DatacenterPlan) => `first-start-of-${name}`
+const NODE_ID = 'node-id'
 const dataOf = (primary: DatacenterPlan) => filesOf(primary).server(0).data
 
 /** Whether the first start has made all that the datacenter begins with. */
 export function isSeeded(plan: DatacenterPlan, primary: DatacenterPlan): boolean {
-  if (existsSync(join(dataOf(primary), dueName(plan)))) return false
+  const [due, nodeId] = [dueName(plan), NODE_ID]
+    .map((name) => join(dataOf(primary), name))
+    .map((path) => existsSync(path) && readFileSync(path, 'utf8'))
+  if (due && due === nodeId) return false
   const files = filesOf(plan)
   // Earlier releases left no marker, but wrote these files only after that point.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
@@ -48,6 +56,8 @@ export function beginAnewIfEmptied(datacenters: readonly DatacenterPlan[]): void
   if (other) throw localError('UP_PRIMARY_EMPTIED', { path: primary.directory, other: other.name })
   const draft = `${dataOf(primary)}.new`
   mkdirSync(draft, { recursive: true, mode: 0o700 })
-  for (const plan of datacenters) writeFileSync(join(draft, dueName(plan)), '')
+  const nodeId = `${uuid(systemRandom)}\n`
+  for (const name of [NODE_ID, ...datacenters.map(dueName)])
+    writeFileSync(join(draft, name), nodeId, { mode: 0o600, flush: true })
   renameSync(draft, dataOf(primary))
 }
