@@ -39,7 +39,7 @@ import {
   serversOf,
 } from './plan.ts'
 import { HANSE, type LocalProcess, startProcess, withToken } from './processes.ts'
-import { isEmptied, isSeeded, markSeeded } from './seeding.ts'
+import { isEmptied, markSeeded, seededAmong } from './seeding.ts'
 
 /** The pause before one of several servers that has ended is started again. */
 const RESTART_MS = 1_000
@@ -75,7 +75,7 @@ export class FederationRun {
     this.#options = options
     const { datacenters } = options.plan
     this.#emptied = new Set(datacenters.filter(isEmptied))
-    this.#seeded = new Set(datacenters.filter((plan) => isSeeded(plan, this.#primaryOf(plan))))
+    this.#seeded = new Set(seededAmong(datacenters))
   }
 
   get processes(): readonly LocalProcess[] {
@@ -88,10 +88,6 @@ export class FederationRun {
     const made = this.#clientAs(plan, this.#managementToken)
     this.#clients.set(plan.name, made)
     return made
-  }
-
-  #primaryOf(plan: DatacenterPlan): DatacenterPlan {
-    return this.#options.plan.datacenters[0] ?? plan
   }
 
   #clientAs({ ports }: ServerPlan, token: string | undefined): HttpClient {
@@ -124,7 +120,7 @@ export class FederationRun {
       await this.#callThroughGateways(primary)
       if (this.#options.plan.acls) await this.#allowCalls(primary)
     }
-    markSeeded(primary, primary)
+    markSeeded(primary)
     const secret = await this.#exportSecret(primary)
     await Promise.all(
       secondaries.map(async (plan) => {
@@ -173,7 +169,7 @@ export class FederationRun {
     }
     await Promise.all(serversOf(plan).map((server) => this.#answers(plan, server)))
     if (this.#options.plan.acls) await this.#giveTokens(plan)
-    if (!plan.primary) markSeeded(plan, this.#primaryOf(plan))
+    if (!plan.primary) markSeeded(plan)
   }
 
   /** Waits until a server knows of a leader. */

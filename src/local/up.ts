@@ -15,7 +15,6 @@ import { localError } from './errors.ts'
 import { FederationRun } from './federation-run.ts'
 import { type LocalPlan, makePlan, parseDatacenters, readPlan, requirePortsFree, savePlan, serversOf } from './plan.ts'
 import { HANSE } from './processes.ts'
-import { beginAnewIfEmptied } from './seeding.ts'
 import { verify } from './verification.ts'
 
 const DEFAULT_DATACENTERS = 'dc1,dc2'
@@ -109,9 +108,7 @@ async function planFor(root: string, options: UpOptions): Promise<LocalPlan> {
       }
     }
     await requirePortsFree(held)
-    const plan = movedTo(root, held)
-    beginAnewIfEmptied(plan.datacenters)
-    return plan
+    return movedTo(root, held)
   }
   const names = parseDatacenters(options.datacenters ?? DEFAULT_DATACENTERS)
   const safeguards = { acls: options.acls ?? true, gossipEncryption: options.gossipEncryption ?? true }
