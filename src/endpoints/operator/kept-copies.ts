@@ -13,7 +13,7 @@ import type { CallState } from '../grounds.ts'
 import type { CallContext } from '../operation.ts'
 import { namesCopies } from './copied-primary.ts'
 import { asking } from './keep-own-data.ts'
-import type { InPrimary } from './lost-denials.ts'
+import { type InPrimary, relinked } from './lost-denials.ts'
 
 /** Tokens that one transaction links anew; their descriptions may be long. */
 const TOKENS_PER_COMMIT = 8
@@ -153,12 +153,10 @@ export async function linkToCopies<T extends object>(
   const policies = new Map(Object.entries(copies.Policies ?? {}))
   const roles = new Map(Object.entries(copies.Roles ?? {}))
   const isOld = ({ Policies }: Pick<ACLToken, 'Policies'>) => Policies?.some(({ ID }) => policies.has(ID)) === true
-  const anew = (links: ACLToken['Policies'], ids: ReadonlyMap<string, string>) =>
-    links?.map((link) => ({ ...link, ID: ids.get(link.ID) ?? link.ID })) ?? null
   const linked = (token: ACLToken) => ({
     ...token,
-    Policies: anew(token.Policies, policies),
-    Roles: anew(token.Roles, roles),
+    Policies: relinked(token.Policies, policies),
+    Roles: relinked(token.Roles, roles),
   })
   const old = (tx: ReadTx) =>
     tx.aclTokens

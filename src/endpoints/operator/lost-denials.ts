@@ -20,6 +20,11 @@ export interface InPrimary {
   readonly roles: ReadonlyMap<string, ACLRole>
 }
 
+/** Links with each copy in the place of its original. */
+export function relinked(links: ACLToken['Policies'], copies: ReadonlyMap<string, string>): ACLToken['Policies'] {
+  return links?.map((link) => ({ ...link, ID: copies.get(link.ID) ?? link.ID })) ?? null
+}
+
 /**
  * Returns the question whether a token loses a denial.
  *
@@ -37,7 +42,6 @@ export function losesDenial(
     new Set(policiesInForce(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
   const ofCopies = new Set(copies.values())
   const later = (id: string) => copies.get(id) ?? id
-  const relinked = (links: ACLToken['Policies']) => links?.map((link) => ({ ...link, ID: later(link.ID) })) ?? null
   const inPrimary: LinkedObjects = {
     policy: (id) => there?.policies.get(later(id)) ?? builtinPolicyById(id),
     role: (id) => there?.roles.get(later(id)),
@@ -53,7 +57,7 @@ export function losesDenial(
       policy: (id) => (ofCopies.has(id) ? there?.policies.get(id) : undefined) ?? here.policy(id),
       role: (id) => (ofCopies.has(id) ? there?.roles.get(id) : undefined) ?? here.role(id),
     }
-    const linked = { ...token, Policies: relinked(token.Policies), Roles: relinked(token.Roles) }
+    const linked = { ...token, Policies: relinked(token.Policies, copies), Roles: relinked(token.Roles, copies) }
     const after = rulesOf(token, inPrimary)
     const isLost = (kept: ReadonlySet<string>) => {
       const lost = [...before].filter((rules) => !kept.has(rules))
