@@ -12,7 +12,7 @@ import { cliError } from '../errors.ts'
 import { IPTABLES_JUMPS, iptablesRules, nftRules, type Redirection } from './redirect-rules.ts'
 import { checkPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 
-const OUTBOUND_PORT = 15_001
+export const OUTBOUND_PORT = 15_001
 const DNS_PORT = 53
 const MAX_PORT = 65_535
 const GRACE_MS = 1_000

@@ -4,9 +4,10 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { type HostPort, sleep, systemClock } from '#base'
+import { OUTBOUND_PORT } from '../connect/redirect-traffic.ts'
 
 /** Where the rules lead what the programs of a pod call. */
-const OUTBOUND = { host: '127.0.0.1', port: 15_001 }
+const OUTBOUND = { host: '127.0.0.1', port: OUTBOUND_PORT }
 const CONNECT_MS = 5_000
 /** A connection within the pod waits to be accepted by the time that its caller has it. */
 const ACCEPT_MS = 100
