@@ -66,6 +66,9 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     // Half of etcd's default: a server and its member that die together are replaced within five seconds.
     'heartbeat-interval': '100',
     'election-timeout': '500',
+    // A write is durable by etcd's log. Its file is brought up to date every second, not ten times in one, and sooner under load.
+    'backend-batch-interval': '1s',
+    'backend-batch-limit': '1000',
     logger: 'zap',
     'log-level': 'info',
     // The JSON gateway would need a certificate to connect to etcd itself, and nobody uses it.

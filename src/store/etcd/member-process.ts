@@ -13,6 +13,7 @@ import { dataDirArgument, type EtcdMemberOptions, memberArguments } from './memb
 import { type EtcdBinary, memberEnvironment } from './member-binary.ts'
 import { MemberOutput, parseLogLine } from './member-output.ts'
 import { endOrphanedMember, forgetPid, notePid } from './orphaned-member.ts'
+import { withTimerSlack } from './timer-slack.ts'
 
 /** The wait between the end of a member and its next start; without it this server may have no store. */
 const RESTART: BackoffLimits = { minMs: 500, maxMs: 10_000 }
@@ -104,12 +105,14 @@ export class EtcdMemberProcess {
     this.#startedMs = clock.nowMs()
     const output = new MemberOutput(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#said(line))
     const { descriptor } = output
-    const child = spawn(binary, this.#arguments, {
-      stdio: ['ignore', descriptor, descriptor],
-      env: memberEnvironment(),
-      // Ctrl-C at a terminal reaches a whole group of processes; the member ends after its server.
-      detached: true,
-    })
+    const child = withTimerSlack(() =>
+      spawn(binary, this.#arguments, {
+        stdio: ['ignore', descriptor, descriptor],
+        env: memberEnvironment(),
+        // Ctrl-C at a terminal reaches a whole group of processes; the member ends after its server.
+        detached: true,
+      }),
+    )
     this.#child = child
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#gone = promise
