@@ -30,6 +30,14 @@ export function firstPart(key: string): string {
   return end === -1 ? key : key.slice(0, end)
 }
 
+/**
+ * The end of a text, as a text of its own. What slice() returns is a view of the whole, which keeps that in memory and takes three
+ * times as long to compare.
+ */
+export function restOf(text: string, start: number): string {
+  return [text.charAt(start), text.slice(start + 1)].join('')
+}
+
 const BEYOND = /[\ud800-\uffff]/
 const SURROGATES_END = 0xe000
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { orderOf } from './keys.ts'
+import { orderOf, restOf } from './keys.ts'
 import { MAX_CHUNK_ROWS, SortedRows } from './sorted-rows.ts'
 
 test('SortedRows keeps order over random puts and deletes of several chunks', () => {
@@ -37,6 +37,39 @@ test('SortedRows keeps order over random puts and deletes of several chunks', ()
   }
   for (const [order] of expected) rows.delete(order)
   assert.deepEqual([...rows], [])
+})
+
+test('SortedRows finds its rows while whole chunks come and go, from one row on', () => {
+  const random = seededRandom(3)
+  const orderAt = (at: number) => String(at).padStart(5, '0')
+  const rows = new SortedRows({ order: orderAt(0), round: -1 })
+  const model = new Map([[orderAt(0), -1]])
+  for (let round = 0; round < 300; round++) {
+    // The first rounds stay with the only row and its neighbour.
+    const [from, count] = round < 10 ? [0, random.int(3)] : [random.int(1000), random.int(4 * MAX_CHUNK_ROWS)]
+    const range = Array.from({ length: count }, (_, at) => orderAt(from + at))
+    const deletes = round > 0 && random.int(2) === 0
+    for (const order of random.int(2) === 0 ? range : range.reverse()) {
+      if (deletes) rows.delete(order)
+      else rows.put({ order, round })
+      if (deletes) model.delete(order)
+      else model.set(order, round)
+    }
+    const expected = [...model].sort(([a], [b]) => (a < b ? -1 : 1)).map(([order, round]) => ({ order, round }))
+    assert.deepEqual([rows.size, [...rows]], [expected.length, expected])
+    const prefix = orderAt(random.int(1500)).slice(0, 4)
+    const found: unknown[] = []
+    rows.visit(prefix, (row) => found.push(row) > 0)
+    assert.deepEqual(
+      found,
+      expected.filter(({ order }) => order.startsWith(prefix)),
+    )
+  }
+})
+
+test('restOf() is what slice() says, also within a surrogate pair and behind the end', () => {
+  const text = 'kv/\u{1f600}a/long/enough/for/a/view'
+  for (let start = 0; start <= text.length + 1; start++) assert.equal(restOf(text, start), text.slice(start))
 })
 
 test('orderOf() orders as UTF-8 bytes do, and keeps prefixes', () => {

@@ -1,11 +1,11 @@
 /**
  * Rows in the order of their keys, in chunks: inserting moves at most one chunk, whatever the number of rows.
  *
- * A list that is loaded in order fills its chunks; a small one is a single array.
+ * A list that is loaded in order fills its chunks; a small one is a single array, and one that has never had a second row has none.
  */
 
 /** The most rows that a chunk may have; a fuller one is split in two. */
-export const MAX_CHUNK_ROWS = 512
+export const MAX_CHUNK_ROWS = 128
 
 export interface Ordered {
   /** See orderOf(). */
@@ -13,41 +13,56 @@ export interface Ordered {
 }
 
 export class SortedRows<R extends Ordered> {
-  readonly #chunks: R[][]
+  /** The chunks, or the only row: most lists have one, and arrays around it would be most of their memory. */
+  #held: R[][] | R
+  /**
+   * An order between each chunk and the next: above all of the one, and at most the first of the other. Searching these touches a
+   * quarter of the memory that asking the chunks does.
+   */
+  #bounds: string[] | undefined
   #size: number
 
   constructor(first?: R) {
-    // Most lists have one or few rows, and an empty one would take room for many with the first.
-    this.#chunks = first ? [[first]] : []
-    this.#size = this.#chunks.length
+    this.#held = first ?? []
+    this.#size = first ? 1 : 0
   }
 
   get size(): number {
     return this.#size
   }
 
-  /** Returns the position of the last chunk that begins at or before `order`, or of the first where none does. */
+  get #chunks(): R[][] {
+    return Array.isArray(this.#held) ? this.#held : [[this.#held]]
+  }
+
+  /** Returns the position of the chunk where `order` is or would be. */
   #chunkAt(order: string): number {
+    const bounds = this.#bounds
+    if (bounds === undefined) return 0
     let low = 0
-    let high = this.#chunks.length - 1
+    let high = bounds.length
     // A load puts rows in order.
-    const last = this.#chunks[high]?.[0]
-    if (last !== undefined && last.order <= order) return high
+    if ((bounds[high - 1] ?? '') <= order) return high
     while (low < high) {
-      const middle = (low + high + 1) >>> 1
-      const first = this.#chunks[middle]?.[0]
-      if (first !== undefined && first.order <= order) low = middle
-      else high = middle - 1
+      const middle = (low + high) >>> 1
+      if ((bounds[middle] ?? '') <= order) low = middle + 1
+      else high = middle
     }
     return low
   }
 
   /** Inserts a row, or replaces the one with the same key. */
   put(row: R): void {
+    if (!Array.isArray(this.#held) && this.#held.order === row.order) {
+      this.#held = row
+      return
+    }
+    const chunks = this.#chunks
+    this.#held = chunks
     const at = this.#chunkAt(row.order)
-    const chunk = this.#chunks[at]
+    const chunk = chunks[at]
     if (chunk === undefined) {
-      this.#chunks.push([row])
+      chunks.push([row])
       this.#size++
       return
     }
@@ -64,19 +79,25 @@ export class SortedRows<R extends Ordered> {
 
   /** Splits in the middle, but at the end when rows come in order, so that chunks stay full. */
   #split(at: number, chunk: R[], position: number): void {
-    const keep = position === chunk.length - 1 ? chunk.length - 1 : chunk.length >>> 1
-    this.#chunks.splice(at + 1, 0, chunk.splice(keep))
+    const next = chunk.splice(position === chunk.length - 1 ? position : chunk.length >>> 1)
+    this.#chunks.splice(at + 1, 0, next)
+    this.#bounds ??= []
+    this.#bounds.splice(at, 0, next[0]?.order ?? '')
   }
 
   delete(order: string): void {
+    const chunks = this.#chunks
     const at = this.#chunkAt(order)
-    const chunk = this.#chunks[at]
+    const chunk = chunks[at]
     if (chunk === undefined) return
     const position = positionIn(chunk, order)
     if (chunk[position]?.order !== order) return
+    this.#held = chunks
     chunk.splice(position, 1)
     this.#size--
-    if (chunk.length === 0) this.#chunks.splice(at, 1)
+    if (chunk.length > 0) return
+    chunks.splice(at, 1)
+    this.#bounds?.splice(Math.max(0, at - 1), 1)
   }
 
   *[Symbol.iterator](): Generator<R> {
@@ -85,10 +106,11 @@ export class SortedRows<R extends Ordered> {
 
   /** Calls `visit` for the rows whose order begins with `prefix`, until it returns false. */
   visit(prefix: string, visit: (row: R) => boolean): void {
+    const chunks = this.#chunks
     let at = this.#chunkAt(prefix)
-    let position = positionIn(this.#chunks[at] ?? [], prefix)
-    for (; at < this.#chunks.length; at++, position = 0) {
-      const chunk = this.#chunks[at] ?? []
+    let position = positionIn(chunks[at] ?? [], prefix)
+    for (; at < chunks.length; at++, position = 0) {
+      const chunk = chunks[at] ?? []
       for (; position < chunk.length; position++) {
         const row = chunk[position]
         if (row === undefined || !row.order.startsWith(prefix) || !visit(row)) return
@@ -110,7 +132,7 @@ export class SortedRows<R extends Ordered> {
 }
 
 /** Returns the position where `order` is or would be. */
-function positionIn<R extends Ordered>(chunk: readonly R[], order: string): number {
+function positionIn(chunk: readonly Ordered[], order: string): number {
   let low = 0
   let high = chunk.length
   const last = chunk[high - 1]

@@ -51,12 +51,17 @@ export interface TableDeclaration<T extends object> {
 }
 
 /** The rows under one value of an index. */
-interface Bucket<T> {
-  readonly rows: SortedRows<Row<T>>
+class Bucket<T> extends SortedRows<Row<T>> {
   /** Highest index that changed what is read through it; undefined since a load, until it is asked for. */
   index: number | undefined
   /** The same of the wider list. */
   widerIndex: number | undefined
+
+  constructor(first: Row<T>, index: number | undefined) {
+    super(first)
+    this.index = index
+    this.widerIndex = index
+  }
 }
 
 interface Index<T> {
@@ -137,14 +142,14 @@ export class Table<T extends object> {
 
   bucket(list: string, value: string): SortedRows<Row<T>> | undefined {
     this.listTried()
-    return this.#lists.get(list)?.of.buckets.get(value)?.rows
+    return this.#lists.get(list)?.of.buckets.get(value)
   }
 
   /** The values of an index that rows stand under. */
   valuesOf(index: string): readonly string[] {
     this.listTried()
     const buckets = this.#lists.get(index)?.of.buckets ?? new Map<string, Bucket<T>>()
-    return [...buckets].filter(([, { rows }]) => rows.size > 0).map(([value]) => value)
+    return [...buckets].filter(([, { size }]) => size > 0).map(([value]) => value)
   }
 
   storedKey(key: string): string {
@@ -213,8 +218,8 @@ export class Table<T extends object> {
     for (const { declaration, buckets } of this.#indexes) {
       for (const value of declaration.of(row.value, row.key)) {
         const bucket = buckets.get(value)
-        if (bucket) bucket.rows.put(row)
-        else buckets.set(value, { rows: new SortedRows(row), index, widerIndex: index })
+        if (bucket) bucket.put(row)
+        else buckets.set(value, new Bucket(row, index))
       }
     }
   }
@@ -244,9 +249,9 @@ export class Table<T extends object> {
       for (const value of left) {
         if (stay.includes(value)) continue
         const bucket = buckets.get(value)
-        bucket?.rows.delete(old.order)
+        bucket?.delete(old.order)
         // Made by a write that is taken back: nothing was ever read through it.
-        if (bucket?.rows.size === 0 && bucket.index === 0) buckets.delete(value)
+        if (bucket?.size === 0 && bucket.index === 0) buckets.delete(value)
       }
     }
   }
@@ -282,7 +287,7 @@ export class Table<T extends object> {
     for (const slot of this.tombstones(old, next)) this.#slots.raise(slot, revision)
     for (const { declaration, buckets } of this.#indexes) {
       for (const value of declaration.of(old.value, old.key)) {
-        if (buckets.get(value)?.rows.size === 0) buckets.delete(value)
+        if (buckets.get(value)?.size === 0) buckets.delete(value)
       }
     }
   }
@@ -345,7 +350,7 @@ export class Table<T extends object> {
   #listIndex(name: string, { of, changed }: List<T>, value: string): number {
     const bucket = of.buckets.get(value)
     if (bucket === undefined) return 0
-    bucket[changed] ??= bucket.rows.map((row) => this.#lastChange(row, name)).reduce((a, b) => Math.max(a, b), 0)
+    bucket[changed] ??= bucket.map((row) => this.#lastChange(row, name)).reduce((a, b) => Math.max(a, b), 0)
     return bucket[changed]
   }
 

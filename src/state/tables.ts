@@ -48,7 +48,7 @@ import {
   virtualAddressesTable,
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { firstPart, orderOf } from './keys.ts'
+import { firstPart, orderOf, restOf } from './keys.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
 import {
   autopilotTable,
@@ -250,7 +250,7 @@ export class Tables {
 
   #find(storedKey: string): { applier: Applier | undefined; key: string } {
     const slash = storedKey.indexOf('/')
-    return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: storedKey.slice(slash + 1) }
+    return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: restOf(storedKey, slash + 1) }
   }
 
   /** Finds out what is known of all services, after the last record was loaded. */
