@@ -36,6 +36,8 @@ if [ -z "$node" ]; then
       '' | *[!0-9]*) ;;
       *) if [ "${version%%.*}" -ge "$MIN_MAJOR" ]; then node=$system; fi ;;
     esac
+    # It only saves memory, and a later Node that does not know it would not start.
+    if [ "${1:-}" = --no-node-snapshot ] && [ "${version%%.*}" != "$MIN_MAJOR" ]; then shift; fi
   fi
 fi
 

@@ -255,6 +255,19 @@ test('bin/hanse keeps its compile cache in a folder of this user alone', (t) => 
   assert.equal(statSync(join(env.HOME, '.cache/hanse/compile')).mode & 0o777, 0o700)
 })
 
+test("bin/hanse starts only a server without Node's snapshot, and only in a Node that is known to allow it", (t) => {
+  const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join(), process.argv[2])' })
+  assert.match(hanse(join(folder, 'bin/hanse'), ['agent']).stdout, /,--no-node-snapshot agent\n$/)
+  assert.doesNotMatch(hanse(join(folder, 'bin/hanse'), ['members', 'agent']).stdout, /snapshot/)
+  for (const [version, expected] of [
+    ['24.1.0', / --no-node-snapshot \S+main.ts agent\n$/],
+    ['26.0.0', /Warning \S+main.ts agent\n$/],
+  ] as const) {
+    const other = madeUpCheckout(t, { pinned: false, systemNode: fakeNode(version) })
+    assert.match(other.hanse(join(other.folder, 'bin/hanse'), ['agent']).stdout, expected)
+  }
+})
+
 test('bin/hanse falls back to a Node of the system that is new enough', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('24.1.0') })
   const { stdout, status } = hanse(join(folder, 'bin/hanse'), ['version'])
