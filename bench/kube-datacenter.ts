@@ -107,8 +107,10 @@ export class KubeDatacenter {
     return found.map(({ metadata }) => metadata.uid)
   }
 
-  async usage(): Promise<Usage> {
-    const used = (await this.pods()).map(({ metadata }) => {
+  /** @param component - only its pods count */
+  async usage(component?: string): Promise<Usage> {
+    const pods = (await this.pods()).filter((pod) => component === undefined || componentOf(pod) === component)
+    const used = pods.map(({ metadata }) => {
       const command = this.installation.kubectl(`exec ${metadata.name} -- sh -c '${USAGE}'`)
       const [cpuNs = 0, bytes = 0] = this.#clusters.sh(command).trim().split('\n').map(Number)
       return { uid: metadata.uid, cpuSeconds: cpuNs / 1e9, bytes }

@@ -17,6 +17,8 @@ import { type BenchResult, benchResult } from './result.ts'
 const WAIT = { timeoutMs: 300_000, pollMs: 50 }
 const ENTRIES = 7
 const IDLE_MS = 30_000
+/** As long as idle.ts lets three servers settle, and then counts. */
+const REST_MS = 60_000
 const GROUP = '/apis/consul.hashicorp.com/v1alpha1/namespaces/consul/servicedefaults'
 const GATEWAY = '/apis/apps/v1/namespaces/consul/deployments/consul-mesh-gateway'
 const NOTHING: Usage = { cpuSeconds: new Map(), anonymousMib: 0 }
@@ -107,6 +109,20 @@ async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
   return median(took)
 }
 
+/** What the pods of three servers take, with their members of etcd, once their start is over. Consul's figures are of all pods. */
+async function serversAtRest(datacenter: KubeDatacenter): Promise<readonly BenchResult[]> {
+  await delay(REST_MS - IDLE_MS)
+  const before = await datacenter.usage('server')
+  const tookS = await secondsOf(() => delay(REST_MS))
+  const after = await datacenter.usage('server')
+  const percent = (100 * cpuBetween(before, after)) / tookS
+  const what = 'of the servers and their members of etcd at rest'
+  return [
+    benchResult(`anonymous memory ${what}`, 'MiB', after.anonymousMib, undefined, { valueAtMost: 200 }),
+    benchResult(`CPU, of one core, ${what}`, '%', percent, undefined, { valueAtMost: 4 }),
+  ]
+}
+
 async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Promise<readonly BenchResult[]> {
   const results: BenchResult[] = []
   const tell = (question: string, unit: string, value: number, consul: number | undefined, atMost?: number) =>
@@ -150,6 +166,7 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
   tell('anonymous memory of all pods', 'MiB', after.anonymousMib, isOne ? 151 : 225, isOne ? 220 : undefined)
   const idlePercent = (100 * cpuBetween(before, after)) / idleS
   tell('idle CPU of all pods, of one core', '%', idlePercent, isOne ? 1.75 : 4.9, isOne ? 1.5 : undefined)
+  if (!isOne) results.push(...(await serversAtRest(dc1)))
   const manifest = clusters.sh('helm get manifest consul --kube-context dc1 --namespace consul')
   tell('objects in the release', 'objects', manifest.match(/^kind:/gm)?.length ?? 0, 81, 45)
 
