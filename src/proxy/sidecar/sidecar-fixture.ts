@@ -5,13 +5,15 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { after } from 'node:test'
-import { type Clock, Metrics, type Random, silentLogger, systemClock, systemRandom } from '#base'
+import { type Clock, codeOf, Metrics, type Random, silentLogger, systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
 import { SidecarRuleset } from '#mesh'
 import { HANDSHAKE_LIMITS, type HandshakeLimits } from './inbound.ts'
 import { Sidecar } from './sidecar.ts'
 
 export const LOOPBACK = '127.0.0.1'
+/** So many ports taken in a row are no accident, but a fault of the sidecar. */
+const MAX_LISTEN_ATTEMPTS = 3
 const environment = { clock: systemClock, random: systemRandom }
 const ca = createCertificateAuthority({ days: 1, domain: 'consul' }, environment)
 export const otherCa = createCertificateAuthority({ days: 1, domain: 'consul' }, environment)
@@ -40,10 +42,15 @@ export async function listening(server: Server): Promise<number> {
   return address.port
 }
 
+/** Ports that are never chosen again: the sidecar that one was chosen for may not listen at it yet. */
+const given = new Set<number>()
+
 /** A port that is free now, below those that the system gives to outgoing connections, which might take it meanwhile. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = 16_000 + systemRandom.int(16_000)
+    if (given.has(port)) continue
+    given.add(port)
     const server = createServer()
     const isFree = await new Promise<boolean>((resolve) => {
       server.once('error', () => resolve(false)).listen(port, LOOPBACK, () => resolve(true))
@@ -52,6 +59,25 @@ export async function freePort(): Promise<number> {
     server.close()
     await once(server, 'close')
     return port
+  }
+}
+
+/**
+ * Tells a sidecar a ruleset that has it listen at a free port. Another process may take that port before the sidecar listens,
+ * and then another one is chosen.
+ *
+ * @returns the port
+ */
+async function applyAtFreePort(proxy: Sidecar, rulesetAt: (port: number) => SidecarRuleset): Promise<number> {
+  for (let attempt = 1; ; attempt++) {
+    const port = await freePort()
+    try {
+      await proxy.apply(rulesetAt(port))
+      return port
+    } catch (error) {
+      if (codeOf(error) !== 'LISTEN_IN_USE' || attempt === MAX_LISTEN_ATTEMPTS) throw error
+      proxy.close()
+    }
   }
 }
 
@@ -144,11 +170,14 @@ interface Change {
 export async function pair(change: Change = {}) {
   const { identity = spiffe('api'), issuer = ca, rules = [], protocol = 'tcp' } = change
   const app = await listening(change.app ?? echoAtEnd())
-  const [apiPort, webPort, upstreamPort] = [await freePort(), await freePort(), await freePort()]
   const [api, web] = [sidecar(change), sidecar()]
-  await api.proxy.apply(rulesetOf({ service: 'api', port: apiPort, app, rules, issuer, protocol }))
-  const upstream = { port: upstreamPort, to: apiPort, identity }
-  await web.proxy.apply(rulesetOf({ service: 'web', port: webPort, upstream }))
+  const apiPort = await applyAtFreePort(api.proxy, (port) =>
+    rulesetOf({ service: 'api', port, app, rules, issuer, protocol }),
+  )
+  // Nobody calls web from the mesh, so the system may choose that port.
+  const upstreamPort = await applyAtFreePort(web.proxy, (port) =>
+    rulesetOf({ service: 'web', port: 0, upstream: { port, to: apiPort, identity } }),
+  )
   return { api, web, app, apiPort, upstreamPort }
 }
 
