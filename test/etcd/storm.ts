@@ -12,7 +12,7 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import { codeOf, type Logger, messageOf, silentLogger, systemClock, systemRandom } from '#base'
+import { type Clock, codeOf, type Logger, messageOf, silentLogger, systemClock, systemRandom } from '#base'
 import { type ChangeBatch, type EtcdEngine, openEtcd } from '#store'
 import { eventually } from '../support/eventually.ts'
 
@@ -46,7 +46,11 @@ export function openEngine(
   endpoints: readonly string[],
   prefix: string,
   writer: string,
-  { log = silentLogger, ...limits }: { readonly log?: Logger | undefined; readonly maxReplyBytes?: number } = {},
+  {
+    log = silentLogger,
+    clock = systemClock,
+    ...limits
+  }: { readonly log?: Logger | undefined; readonly clock?: Clock; readonly maxReplyBytes?: number } = {},
 ) {
   return openEtcd({
     ...limits,
@@ -55,7 +59,7 @@ export function openEngine(
     datacenter: 'dc1',
     prefix,
     writer,
-    clock: systemClock,
+    clock,
     random: systemRandom,
     log,
   })

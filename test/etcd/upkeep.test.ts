@@ -1,12 +1,12 @@
 /** Members of etcd that servers run: full ones make room by themselves, and what was stored is all there. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type Logger, silentLogger, systemClock, systemRandom } from '#base'
+import { type Clock, type Logger, silentLogger, systemClock, systemRandom } from '#base'
 import { type Content, type Engine, EtcdUpkeep } from '#store'
 import { committed, loaded, put } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster, oldEtcd } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
-import { leaderOf, statusOf } from './admin.ts'
+import { ask, leaderOf, statusOf } from './admin.ts'
 import { openEngine } from './storm.ts'
 
 const QUOTA_BYTES = 16 * 1024 * 1024
@@ -138,4 +138,43 @@ test('one restore after the other succeeds, though their history is larger than 
   assert.ok(records.length === 20 && records.every(({ value }) => value[0] === 8))
   await eventually('there is more than half of what fits', () => engine.replaceAll(snapshot(9, 36)))
   await eventually('the log warns', () => warnings.some((message) => message.startsWith('etcd fills up')))
+})
+
+test('reads go on in a full etcd, though an attempt to follow it was left over from before a restore', async (t) => {
+  const cluster = await start(t, 1)
+  const { leader } = await leaderOf(cluster)
+  const memberID = (await statusOf(leader)).header.member_id
+  const setAlarm = (action: string) => ask(leader, 'maintenance/alarm', { action, memberID, alarm: 'NOSPACE' })
+  // The timer that is set right after this warning is that of the next attempt. It is held back.
+  let isNextAttempt = false
+  const attempt = Promise.withResolvers<() => void>()
+  const log: Logger = {
+    ...silentLogger,
+    warn: (message) => {
+      isNextAttempt = message.startsWith('cannot follow etcd')
+    },
+  }
+  const after: Clock['after'] = (delayMs, task) => {
+    if (!isNextAttempt) return systemClock.after(delayMs, task)
+    isNextAttempt = false
+    attempt.resolve(task)
+    return { cancel: () => {} }
+  }
+  const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1', { log, clock: { ...systemClock, after } })
+  t.after(() => engine.close())
+  async function* snapshot(instead?: () => Promise<unknown>): AsyncGenerator<readonly Content[]> {
+    if (instead) await instead()
+    else yield [{ key: 'restored', value: Buffer.from('yes') }]
+  }
+  await assert.rejects(engine.replaceAll(snapshot(() => setAlarm('ACTIVATE'))), { code: 'STORE_FULL' })
+  const attemptAgain = await attempt.promise
+  await setAlarm('DEACTIVATE')
+  await engine.replaceAll(snapshot())
+  await setAlarm('ACTIVATE')
+  attemptAgain()
+  const { records } = await loaded(engine)
+  assert.deepEqual(
+    records.map(({ key }) => key),
+    ['restored'],
+  )
 })

@@ -135,7 +135,10 @@ export class Following {
     log.warn('the stream of changes from etcd has a gap, following anew', { reason: messageOf(reason) })
     const attempt = () => {
       if (this.#closed) return
-      this.#following = this.#options.commits().inTurn(() => this.begin())
+      this.#following = this.#options.commits().inTurn(async () => {
+        // A restore may have begun to follow meanwhile. Beginning is a write, and reads would fail with it where etcd is full.
+        if (this.#watcher === undefined) await this.begin()
+      })
       // Those who await it get the error as well.
       this.#following.catch((error: unknown) => {
         if (this.#closed) return
