@@ -69,6 +69,8 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     // A write is durable by etcd's log. Its file is brought up to date every second, not ten times in one, and sooner under load.
     'backend-batch-interval': '1s',
     'backend-batch-limit': '1000',
+    // Until its next snapshot a member keeps each batch of writes in memory, and 5,000 more; etcd 3.5 would wait for 100,000.
+    'snapshot-count': '2000',
     logger: 'zap',
     'log-level': 'info',
     // The JSON gateway would need a certificate to connect to etcd itself, and nobody uses it.
