@@ -3,7 +3,7 @@
  * reverse.
  */
 import { metricsDump } from '#api'
-import { type Clock, type LogSink, Metrics, type Random } from '#base'
+import { type Clock, collectAtRest, type LogSink, Metrics, ownHeap, type Random } from '#base'
 import { type Engine, storeError } from '#store'
 import { AgentAdapter } from './agent-adapter.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -109,6 +109,8 @@ async function startParts(
   for (const sender of statsdSenders(config.telemetry, { metrics, clock, log: log.named('telemetry') })) {
     started.add(sender, (running) => running.stop()).start()
   }
+  const heap = ownHeap()
+  if (heap) started.add(collectAtRest(heap, clock), (timer) => timer.cancel())
   const core = await startServerCore(options, dependencies, started)
   if (core.engine.kind === 'etcd') directory.keep()
   await startCatalogUpkeep(options, dependencies, core, settings, started)

@@ -257,15 +257,22 @@ test('bin/hanse keeps its compile cache in a folder of this user alone', (t) => 
 
 test("bin/hanse starts only a server without Node's snapshot, and only in a Node that is known to allow it", (t) => {
   const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join(), process.argv[2])' })
-  assert.match(hanse(join(folder, 'bin/hanse'), ['agent']).stdout, /,--no-node-snapshot agent\n$/)
+  assert.match(hanse(join(folder, 'bin/hanse'), ['agent']).stdout, /,--no-node-snapshot,--expose-gc agent\n$/)
   assert.doesNotMatch(hanse(join(folder, 'bin/hanse'), ['members', 'agent']).stdout, /snapshot/)
   for (const [version, expected] of [
-    ['24.1.0', / --no-node-snapshot \S+main.ts agent\n$/],
-    ['26.0.0', /Warning \S+main.ts agent\n$/],
+    ['24.1.0', / --no-node-snapshot --expose-gc \S+main.ts agent\n$/],
+    ['26.0.0', /Warning --expose-gc \S+main.ts agent\n$/],
   ] as const) {
     const other = madeUpCheckout(t, { pinned: false, systemNode: fakeNode(version) })
     assert.match(other.hanse(join(other.folder, 'bin/hanse'), ['agent']).stdout, expected)
   }
+})
+
+test('servers and commands do not write over what the other has compiled', (t) => {
+  const { folder, hanse } = madeUpCheckout(t, { main: "console.log(require('node:module').getCompileCacheDir())" })
+  const cacheOf = (command: string) => hanse(join(folder, 'bin/hanse'), [command]).stdout
+  assert.match(cacheOf('agent'), /hanse\/compile\//)
+  assert.notEqual(cacheOf('agent'), cacheOf('members'))
 })
 
 test('bin/hanse falls back to a Node of the system that is new enough', (t) => {

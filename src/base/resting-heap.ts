@@ -1,0 +1,43 @@
+/**
+ * Collects the garbage of a process at rest.
+ *
+ * What heartbeats leave behind outlives the young generation, a megabyte in a minute, and V8 does not look at it before the heap has
+ * grown by half. A busy process gets there soon; one at rest would hold that memory nearly all the time.
+ */
+import type { Clock, Timer } from './clock.ts'
+import { busyShare } from './process-use.ts'
+
+export const LOOK_MS = 30_000
+/** Up to this share of the time a process counts as resting. */
+const REST_SHARE = 0.05
+/** Growth that is worth a collection. */
+export const GARBAGE_BYTES = 1_048_576
+/** A collection stops the thread: a larger heap would take too long, and V8 collects it in steps. */
+export const MAX_HEAP_BYTES = 50_331_648
+
+/** The heap of this thread, and how busy that is. */
+export interface Heap {
+  usedBytes(): number
+  /** Since the last call. */
+  busyShare(): number
+  collect(): void
+}
+
+/** Undefined where Node was started without `--expose-gc`, which bin/hanse gives to servers. */
+export function ownHeap(): Heap | undefined {
+  const { gc } = globalThis
+  return gc && { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect: () => gc() }
+}
+
+/** Collects whenever a small heap has grown and nobody is held up, until the timer is cancelled. */
+export function collectAtRest(heap: Heap, clock: Clock): Timer {
+  let leastBytes = 0
+  return clock.every(LOOK_MS, () => {
+    const isResting = heap.busyShare() <= REST_SHARE
+    const usedBytes = heap.usedBytes()
+    leastBytes = Math.min(leastBytes, usedBytes)
+    if (!isResting || usedBytes > MAX_HEAP_BYTES || usedBytes - leastBytes < GARBAGE_BYTES) return
+    heap.collect()
+    leastBytes = heap.usedBytes()
+  })
+}
