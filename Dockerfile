@@ -19,9 +19,13 @@ COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd
 COPY --from=build /release /opt/hanse
 ENV NODE_COMPILE_CACHE=/opt/hanse/compiled
 RUN ln -s /opt/hanse/bin/hanse /usr/local/bin/hanse && ln -s /opt/hanse/bin/hanse /usr/local/bin/consul \
-  && mkdir -p /consul/data && chown -R 1000:1000 /consul
-# What a server and a gateway compile while they run here for a moment, they need not compile at each start.
+  && mkdir -p /consul/data /opt/hanse/compiled && chown -R 1000:1000 /consul /opt/hanse/compiled
+# What a server and a gateway compile while they run here for a moment, they need not compile at each start. Node keeps it for
+# the user who ran them, who may not change it later: it is code.
+USER 1000:1000
 RUN (timeout --signal=TERM 6 hanse agent -dev & timeout --signal=TERM 6 hanse connect proxy -gateway=mesh; wait) > /dev/null; \
   hanse members > /dev/null 2>&1; hanse version
+USER 0:0
+RUN chown -R 0:0 /opt/hanse/compiled && chmod -R u=rwX,go=rX /opt/hanse/compiled
 USER 1000:1000
 ENTRYPOINT ["hanse"]
