@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { ManualClock } from './clock.ts'
 import { collectAtRest, GARBAGE_BYTES, LOOK_MS, MAX_HEAP_BYTES, ownHeap } from './resting-heap.ts'
 
-const LIVE_BYTES = 20 * GARBAGE_BYTES
+const LIVE_BYTES = 10 * GARBAGE_BYTES
 
 test('collectAtRest() collects only a small heap that has grown, and only at rest', () => {
   const clock = new ManualClock()
@@ -37,5 +37,5 @@ test('ownHeap() collects where Node allows it, and is undefined elsewhere', () =
     heap.collect()
     console.log(String(before - heap.usedBytes()))`
   const freed = execFileSync(process.execPath, ['--no-warnings', '--expose-gc', '-e', program], { encoding: 'utf8' })
-  assert.ok(Number(freed) > 10 * GARBAGE_BYTES, freed)
+  assert.ok(Number(freed) > 5 * GARBAGE_BYTES, freed)
 })

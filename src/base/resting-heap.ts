@@ -9,11 +9,11 @@ import { busyShare } from './process-use.ts'
 
 export const LOOK_MS = 30_000
 /** Up to this share of the time a process counts as resting. */
-const REST_SHARE = 0.05
+const REST_SHARE = 0.03
 /** Growth that is worth a collection. */
-export const GARBAGE_BYTES = 1_048_576
-/** A collection stops the thread: a larger heap would take too long, and V8 collects it in steps. */
-export const MAX_HEAP_BYTES = 50_331_648
+export const GARBAGE_BYTES = 2_097_152
+/** A collection stops the thread, for about a tenth of a second at this size. Larger heaps are left to V8, which collects in steps. */
+export const MAX_HEAP_BYTES = 33_554_432
 
 /** The heap of this thread, and how busy that is. */
 export interface Heap {
@@ -26,7 +26,10 @@ export interface Heap {
 /** Undefined where Node was started without `--expose-gc`, which bin/hanse gives to servers. */
 export function ownHeap(): Heap | undefined {
   const { gc } = globalThis
-  return gc && { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect: () => gc() }
+  if (gc === undefined) return undefined
+  // Only this flavor gives memory back to the system, and makes the young generation small again.
+  const collect = () => void gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
+  return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect }
 }
 
 /** Collects whenever a small heap has grown and nobody is held up, until the timer is cancelled. */
