@@ -5,8 +5,6 @@
  * not have the kernel splice connections. Both lead to the same server and are loaded in turn. Needs HANSE_HAPROXY, the path of an
  * HAProxy.
  *
- * The goal for new connections is below what node:net allows: two of its sockets that do nothing but pass bytes on take 1.6 times the
- * CPU of HAProxy, more than half of it in the kernel. The rest of the gateway's goes into limits, counters and time limits.
  * What is left to save per GB are runs of the garbage collector over the whole heap, for the memory that node:net takes for each read.
  */
 import { type ChildProcess, fork } from 'node:child_process'
