@@ -190,7 +190,7 @@ test('agent: maintenance() marks the node and unmarks it', async () => {
 
 test('agent: reload() reads the configuration again', async () => {
   await consul.agent.reload()
-  assert.match(server.output, /configuration reloaded/)
+  await eventually('the log tells of it', () => assert.match(server.output, /configuration reloaded/))
 })
 
 async function lanMember(name: string): Promise<Gossip> {
