@@ -2,7 +2,7 @@
  * Collects the garbage of a process at rest.
  *
  * What heartbeats leave behind outlives the young generation, a megabyte in a minute, and V8 does not look at it before the heap has
- * grown by half. A busy process gets there soon; one at rest would hold that memory nearly all the time.
+ * grown by many. A busy process gets there soon; one at rest would hold that memory nearly all the time.
  */
 import type { Clock, Timer } from './clock.ts'
 import { busyShare } from './process-use.ts'
@@ -32,7 +32,7 @@ export function ownHeap(): Heap | undefined {
   return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect }
 }
 
-/** Collects whenever a small heap has grown and nobody is held up, until the timer is cancelled. */
+/** Collects whenever a small heap has grown and the thread has been at rest, until the timer is cancelled. */
 export function collectAtRest(heap: Heap, clock: Clock): Timer {
   let leastBytes = 0
   return clock.every(LOOK_MS, () => {
