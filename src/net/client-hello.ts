@@ -16,6 +16,8 @@ export const MAX_CLIENT_HELLO_BYTES = 16 * 1024
 const MAX_RECORDS = 64
 const RECORD_HEADER_BYTES = 5
 const HANDSHAKE_HEADER_BYTES = 4
+const NO_BYTES = Buffer.alloc(0)
+const HOST_NAME = /^[\x21-\x7e]{1,255}$/
 const TYPE = { handshakeRecord: 22, clientHello: 1, serverName: 0, alpn: 16, hostName: 0 } as const
 
 /** What was read so far: `complete` is false while more bytes are needed. `sni` is in lower case. */
@@ -51,7 +53,7 @@ export function parseClientHello(bytes: Buffer): ClientHello {
  * of our business and are not looked at.
  */
 function joinRecords(bytes: Buffer): Buffer {
-  let handshake: Buffer = Buffer.alloc(0)
+  let handshake: Buffer = NO_BYTES
   let records = 0
   for (let at = 0; at < bytes.length; records++) {
     if (bytes[at] !== TYPE.handshakeRecord) invalid('it does not begin with a TLS handshake record')
@@ -116,7 +118,7 @@ function readHello(hello: Buffer): ClientHello {
   fields.skipVector(1)
   let sni: string | undefined
   let alpn: readonly string[] = []
-  const extensions = new Fields(fields.empty ? Buffer.alloc(0) : fields.vector(2))
+  const extensions = new Fields(fields.empty ? NO_BYTES : fields.vector(2))
   while (!extensions.empty) {
     const type = extensions.number(2)
     if (type === TYPE.serverName) sni = readServerName(extensions.vector(2))
@@ -130,12 +132,10 @@ function readServerName(content: Buffer): string | undefined {
   const names = new Fields(new Fields(content).vector(2))
   while (!names.empty) {
     const type = names.number(1)
-    const name = names.vector(2)
+    const name = names.vector(2).toString('latin1')
     if (type !== TYPE.hostName) continue
-    if (name.length === 0 || name.length > 255 || !name.every((byte) => byte > 0x20 && byte < 0x7f)) {
-      invalid('its server name is no host name')
-    }
-    return name.toString('latin1').toLowerCase()
+    if (!HOST_NAME.test(name)) invalid('its server name is no host name')
+    return name.toLowerCase()
   }
   return undefined
 }

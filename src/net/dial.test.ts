@@ -8,7 +8,7 @@ import { after, test } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { ManualClock, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { beginTcp, type DialTlsOptions, dialTcp, dialTls } from './dial.ts'
+import { type DialTlsOptions, dialTcp, dialTls } from './dial.ts'
 
 const open: (Server | Socket)[] = []
 after(() => {
@@ -116,11 +116,4 @@ test('dialTls() gives up with its signal and says which own file cannot be used'
   })
   await assert.rejects(dial(silent, { identity: { ...identity, caPem: '' } }), { code: 'DIAL_IDENTITY' })
   await assert.rejects(dialTcp({ host: 'no-such-host.invalid', port: 1 }), { code: 'DIAL_UNREACHABLE' })
-})
-
-test('beginTcp() gives up when its socket is destroyed', async () => {
-  const silent = await listening(createServer(() => {}))
-  const { socket, connected } = beginTcp({ host: '127.0.0.1', port: silent })
-  socket.destroy()
-  await assert.rejects(connected, { code: 'DIAL_CLOSED' })
 })

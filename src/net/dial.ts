@@ -8,12 +8,13 @@
  */
 import { connect as connectTcp, type Socket } from 'node:net'
 import { checkServerIdentity, connect as connectTls, type PeerCertificate, type TLSSocket } from 'node:tls'
-import { type Clock, codeOf, formatHostPort, HanseError, messageOf, systemClock } from '#base'
+import { type Clock, codeOf, formatHostPort, HanseError, type HostPort, messageOf, systemClock } from '#base'
 import { netError } from './errors.ts'
 import { sharedContextOf, type TlsIdentity } from './tls-identity.ts'
 
 export const DIAL_TIMEOUT_MS = 10_000
-const KEEPALIVE_DELAY_MS = 30_000
+/** Silence after which the system asks whether the other end is still there. */
+export const KEEPALIVE_DELAY_MS = 30_000
 /** First byte of a connection on which TLS and then another first byte follow. */
 const TLS_BYTE = 3
 
@@ -72,19 +73,20 @@ interface Where extends Record<string, string> {
  * @throws DIAL_REFUSED, DIAL_TIMEOUT, DIAL_UNREACHABLE, DIAL_EXHAUSTED, DIAL_ABORTED
  */
 export async function dialTcp(options: DialOptions): Promise<Socket> {
-  return beginTcp(options).connected
+  const socket = openTcp(options)
+  return settled(socket, 'connect', 'connection request', whereOf(options), options, () => socket)
 }
 
-/**
- * Begins to connect by TCP. Whoever has the socket gives up by destroying it, which costs less than a signal.
- *
- * @returns with `connected`, which settles as dialTcp() does
- * @throws RangeError, TypeError where no such address can be
- */
-export function beginTcp(options: DialOptions): { readonly socket: Socket; readonly connected: Promise<Socket> } {
-  const where = { address: formatHostPort(options.host, options.port), servername: '' }
-  const socket = openTcp(options)
-  return { socket, connected: settled(socket, 'connect', 'connection request', where, options, () => socket) }
+const whereOf = ({ host, port }: HostPort): Where => ({ address: formatHostPort(host, port), servername: '' })
+
+/** The error of a socket that could not connect, as dialTcp() throws it. */
+export function tcpFailure(at: HostPort, error: Error): HanseError {
+  return requestFailure(error, whereOf(at))
+}
+
+/** What dialTcp() throws when its time is over. */
+export function tcpTimeout(at: HostPort, timeoutMs: number): HanseError {
+  return netError('DIAL_TIMEOUT', { ...whereOf(at), step: 'connection request', timeoutMs: Math.round(timeoutMs) })
 }
 
 /** Connects to a Unix socket. @throws as dialTcp() */
@@ -194,13 +196,17 @@ function settled<S extends Socket, R>(
   })
 }
 
-/** Turns a socket's error into the DIAL_… error that says what was wrong. */
-function explained(error: Error, step: string, where: Where, socket: Socket): HanseError {
+function requestFailure(error: Error, where: Where): HanseError {
   const code = codeOf(error) ?? ''
   if (code === 'ECONNREFUSED') return netError('DIAL_REFUSED', where, error)
   if (EXHAUSTED.has(code)) return netError('DIAL_EXHAUSTED', { ...where, reason: code }, error)
-  if (step === 'connection request')
-    return netError('DIAL_UNREACHABLE', { ...where, reason: reachability(error) }, error)
+  return netError('DIAL_UNREACHABLE', { ...where, reason: reachability(error) }, error)
+}
+
+/** Turns a socket's error into the DIAL_… error that says what was wrong. */
+function explained(error: Error, step: string, where: Where, socket: Socket): HanseError {
+  const code = codeOf(error) ?? ''
+  if (step === 'connection request' || EXHAUSTED.has(code)) return requestFailure(error, where)
   if (ANOTHER_CA.has(code))
     return netError('DIAL_UNKNOWN_CA', { ...where, issuer: issuers.get(socket) ?? 'unknown' }, error)
   if (code === 'CERT_HAS_EXPIRED')

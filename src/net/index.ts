@@ -5,7 +5,16 @@
 export { askByUdp, type UdpQuestion } from './ask-by-udp.ts'
 export { CollectedBytes } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
-export { beginTcp, DIAL_TIMEOUT_MS, type DialOptions, dialSocket, dialTcp, dialTls } from './dial.ts'
+export {
+  DIAL_TIMEOUT_MS,
+  type DialOptions,
+  dialSocket,
+  dialTcp,
+  dialTls,
+  KEEPALIVE_DELAY_MS,
+  tcpFailure,
+  tcpTimeout,
+} from './dial.ts'
 export { isOwnLimit, netError, UnknownMethodError } from './errors.ts'
 export { GrpcPorts, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'
@@ -13,7 +22,8 @@ export { dropRest, readHeader, writeHeader, writeWithHeader } from './header-and
 export { LimitedLog } from './limited-log.ts'
 export { listenError, listeningAddress, listenOn } from './listen.ts'
 export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'
-export { MAX_PENDING_CONNECTIONS, PendingConnections } from './pending-connections.ts'
+export { PendingConnections } from './pending-connections.ts'
+export { MAX_PENDING_CONNECTIONS, PendingPlaces } from './pending-places.ts'
 export { RequestMemory } from './request-memory.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'

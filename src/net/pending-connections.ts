@@ -1,19 +1,11 @@
 /**
  * Connections that were accepted and have not finished their handshake, or sent their first request, yet.
  *
- * Each of them has a time limit, however busily it sends, and their number is limited. At the limit nobody new is refused:
- * the address that holds the most loses its oldest. So clients that connect and say nothing cannot keep others out, not even
- * when all come from one address, as they do behind a gateway. Thousands that connect at once, as after a restart, have a
- * moment to finish.
+ * Each of them has a time limit, however busily it sends, and their number is limited: see pending-places.ts.
  */
 import type { Socket } from 'node:net'
-import { type Clock, FairPlaces, networkOf, type Timer } from '#base'
-
-/** Most pending connections of one port, not counting those of the last moment. */
-export const MAX_PENDING_CONNECTIONS = 1024
-/** How many times as many there may be including those. */
-const BURST_FACTOR = 16
-const MOMENT_MS = 1_000
+import { type Clock, networkOf, type Timer } from '#base'
+import { type Pending, PendingPlaces } from './pending-places.ts'
 
 /** Why one was closed, as logs and metrics say it. */
 export type PendingConnectionRefusal = 'no handshake in time' | 'too many connections without a handshake'
@@ -28,27 +20,23 @@ export interface PendingConnectionsOptions {
   readonly onRefused: (socket: Socket, reason: PendingConnectionRefusal) => void
 }
 
-interface PendingConnection {
+interface PendingConnection extends Pending {
   /** Undefined once it is known or closed: the garbage collector may come late to what a Set once held, and sockets are heavy. */
   socket: Socket | undefined
-  readonly network: string
   readonly key: string
   readonly timer: Timer
-  readonly sinceMs: number
 }
 
 /** Counts connections until they are known, and closes those that are too slow or too many. */
 export class PendingConnections {
   readonly #options: PendingConnectionsOptions
-  readonly #limit: number
-  readonly #places: FairPlaces<PendingConnection>
+  readonly #places: PendingPlaces<PendingConnection>
   /** By the addresses of both ends, which a connection and the TLS on it have in common. */
   readonly #byEnds = new Map<string, PendingConnection>()
 
   constructor(options: PendingConnectionsOptions) {
     this.#options = options
-    this.#limit = options.limit ?? MAX_PENDING_CONNECTIONS
-    this.#places = new FairPlaces(BURST_FACTOR * this.#limit)
+    this.#places = new PendingPlaces(options.limit)
   }
 
   get count(): number {
@@ -67,14 +55,8 @@ export class PendingConnections {
     }
     this.#byEnds.set(connection.key, connection)
     socket.once('close', () => this.#forget(connection))
-    const gone = this.#places.take(connection.network, connection) ?? this.#overdue(connection.sinceMs)
+    const gone = this.#places.take(connection)
     if (gone !== undefined) this.#refuse(gone, 'too many connections without a handshake')
-  }
-
-  /** The connection that has to be closed above the limit, unless it came a moment ago. */
-  #overdue(nowMs: number): PendingConnection | undefined {
-    const next = this.#places.taken > this.#limit ? this.#places.next : undefined
-    return next !== undefined && nowMs - next.sinceMs >= MOMENT_MS ? next : undefined
   }
 
   /**
@@ -100,7 +82,7 @@ export class PendingConnections {
   #forget(connection: PendingConnection): void {
     connection.socket = undefined
     connection.timer.cancel()
-    this.#places.leave(connection.network, connection)
+    this.#places.leave(connection)
     if (this.#byEnds.get(connection.key) === connection) this.#byEnds.delete(connection.key)
   }
 }

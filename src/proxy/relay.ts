@@ -75,6 +75,12 @@ export class Relay implements Drainable {
     this.#upstream.destroySoon()
   }
 
+  /** Has the system ask both ends whether they are still there, after so much silence. */
+  keepAlive(delayMs: number): void {
+    this.#client.setKeepAlive(true, delayMs)
+    this.#upstream.setKeepAlive(true, delayMs)
+  }
+
   /** Closes both sides, whatever is under way. */
   cut(): void {
     this.#client.destroy()
@@ -87,9 +93,10 @@ export class Relay implements Drainable {
       this.#asked = asked
       this.#spokeMs = this.#clock.nowMs()
       // Mostly the system has taken all of it by now.
-      if (to.writable && !to.write(chunk) && to.writableLength > 0) from.pause()
+      if (!to.writable || to.write(chunk) || to.writableLength === 0) return
+      from.pause()
+      to.once('drain', () => from.resume())
     })
-    to.on('drain', () => from.resume())
     const onEnd = () => {
       if (to.readableEnded && isWritten(from) && isWritten(to)) {
         // Closing tells the end as well, and takes one step instead of three.

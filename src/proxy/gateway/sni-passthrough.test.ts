@@ -3,17 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { after, test } from 'node:test'
 import { connect as connectTls, createServer as createTlsServer, type TLSSocket } from 'node:tls'
-import { type HostPort, LogSink, ManualClock, Metrics } from '#base'
+import { type HostPort, LogSink, ManualClock, Metrics, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { MeshGatewayRuleset } from '#mesh'
 import { dialTls, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { eventually } from '../../../test/support/eventually.ts'
 import { routesFor, type SniRoutes } from './routes.ts'
-import { SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
+import { GATEWAY_LIMITS, SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
 const ca = createCertificateAuthority({})
 const identityOf = (datacenter: string): TlsIdentity => {
@@ -263,6 +264,78 @@ test('SniGateway closes who does not go on with the handshake, and lets others i
   assert.equal(caller.destroyed, false)
   assert.equal(made.connectionCount, 1)
   caller.destroy()
+})
+
+/** A server that sends back what it gets. */
+async function echo(): Promise<HostPort> {
+  const server = createServer((socket) => socket.on('error', () => {}).pipe(socket))
+  open.push(server)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
+}
+
+test('SniGateway closes a client whose hello does not end in time, and counts it', async () => {
+  const clock = new ManualClock()
+  const { made, refused, lines } = await gateway({ clock })
+  const client = connect(made.address)
+  client.write(Buffer.from('160301', 'hex'))
+  await eventually('the gateway has the connection', () => made.connectionCount === 1)
+  clock.advance(GATEWAY_LIMITS.peekTimeoutMs - 1)
+  assert.equal(refused('no client hello'), 0)
+  clock.advance(1)
+  await closed(client)
+  assert.equal(refused('no client hello'), 1)
+  assert.match(lines.join(), /it was not complete in 5000 ms/)
+  await eventually('every connection is closed', () => made.connectionCount === 0)
+})
+
+test('SniGateway tries the next endpoint where one does not answer in time, until the time for all is over', async () => {
+  const endpoints = [await echo(), await echo()]
+  const hello = await recordedHello('slow.consul')
+  const { connectTimeoutMs } = GATEWAY_LIMITS
+  const asked = async (totalConnectTimeoutMs: number) => {
+    const clock = new ManualClock()
+    // Endpoints are shuffled just before the first is asked; its answer comes in a later turn.
+    const int = (below: number) => {
+      queueMicrotask(() => clock.advance(connectTimeoutMs))
+      return below - 1
+    }
+    const started = await gateway({ clock, random: { ...systemRandom, int }, limits: { totalConnectTimeoutMs } })
+    started.made.setRoutes(exact({ 'slow.consul': endpoints }))
+    const answer = Buffer.concat(await connect(started.made.address).end(hello).toArray())
+    await eventually('every connection is closed', () => started.made.connectionCount === 0)
+    return { ...started, answer }
+  }
+  const second = await asked(2 * connectTimeoutMs)
+  assert.deepEqual(second.answer, hello)
+  const passed = { connections: 1, active: 0, failures: 0, bytesToUpstream: hello.length, bytesToClient: hello.length }
+  assert.deepEqual(second.made.counters.get('slow.consul'), passed)
+
+  const none = await asked(connectTimeoutMs)
+  assert.deepEqual([none.answer.length, none.refused('no endpoint answers')], [0, 1])
+  assert.match(none.lines.join(), /no answer to the connection request in 5000 ms/)
+})
+
+test('SniGateway has the system watch both sides of a connection that lasts', {
+  skip: process.platform !== 'linux',
+}, async () => {
+  const clock = new ManualClock()
+  const { made } = await gateway({ clock })
+  const endpoint = await echo()
+  made.setRoutes(exact({ 'lasting.consul': [endpoint] }))
+  const client = connect(made.address)
+  open.push(client)
+  for (const bytes of [await recordedHello('lasting.consul'), 'going on']) {
+    client.write(bytes)
+    await once(client, 'data')
+  }
+  clock.advance(1_000)
+  const hex = (port: number) => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`
+  // Own and other address, established, two queues, and the timer that runs: 2 is keep-alive.
+  const sides = [`${hex(made.address.port)} \\S+`, `\\S+ ${hex(endpoint.port)}`]
+  await eventually('keep-alive runs', () =>
+    sides.every((ends) => new RegExp(`: ${ends} 01 \\S+ 02:`).test(readFileSync('/proc/net/tcp', 'latin1'))),
+  )
 })
 
 test('SniGateway gives the places of whom holds the most to others when there are no more', async () => {

@@ -20,43 +20,26 @@ import {
   type LogFields,
   type Logger,
   type Metrics,
-  messageOf,
-  networkOf,
   type Random,
   shuffled,
   silentLogger,
   systemClock,
   systemRandom,
+  type Timer,
 } from '#base'
-import {
-  beginTcp,
-  LimitedLog,
-  listeningAddress,
-  listenOn,
-  MAX_PENDING_CONNECTIONS,
-  PendingConnections,
-  parseClientHello,
-} from '#net'
+import { LimitedLog, listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingPlaces } from '#net'
 import { proxyError } from '../errors.ts'
-import { drain, Relay } from '../relay.ts'
-import { PassedConnection } from './passed-connection.ts'
+import { drain } from '../relay.ts'
+import { type Passage, PassedConnection, type StepLimits } from './passed-connection.ts'
 import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
 /** How many connections a gateway carries, and how long each step of a new one may take. */
-export interface GatewayLimits {
+export interface GatewayLimits extends StepLimits {
   /** Connections whose client has gone on with the handshake. At the limit the address with the most gives up its oldest. */
   readonly connections: number
   /** Connections whose client has not gone on with the handshake yet. */
   readonly pendingConnections: number
-  /** Until a client goes on: time for the hello, for all endpoints, and what a server gives the handshake. */
-  readonly handshakeTimeoutMs: number
-  /** For the whole ClientHello. */
-  readonly peekTimeoutMs: number
-  /** For one endpoint. */
-  readonly connectTimeoutMs: number
-  /** For all endpoints of a connection together. */
-  readonly totalConnectTimeoutMs: number
   /** Endpoints tried for one connection. */
   readonly attempts: number
 }
@@ -97,6 +80,21 @@ export interface RouteCounters {
   bytesToClient: number
 }
 
+/** What the gateway notes of a connection that has a route. */
+interface Routed {
+  readonly sni: string
+  readonly route: GatewayRoute
+  /** Those of the route that are tried. */
+  readonly endpoints: readonly HostPort[]
+  /** Of its ClientHello. */
+  readonly beginning: string
+  readonly counters: RouteCounters
+}
+
+type Connection = PassedConnection<Routed>
+
+/** How often new connections are looked at: their time limits are kept to within this. */
+const LOOK_MS = 250
 /** Headers of record and message, version, and 32 random bytes. */
 const RANDOM_END = 5 + 4 + 2 + 32
 const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
@@ -112,13 +110,16 @@ export class SniGateway {
   readonly #server: Server
   /** The servers for `alsoAt`, each with its address. */
   readonly #others: ReadonlyMap<Server, HostPort>
-  readonly #open = new Set<PassedConnection>()
-  readonly #pending: PendingConnections
-  readonly #places: FairPlaces<PassedConnection>
+  readonly #passage: Passage<Connection>
+  readonly #open = new Set<Connection>()
+  readonly #pending: PendingPlaces<Connection>
+  readonly #places: FairPlaces<Connection>
   /** The beginnings of the ClientHellos of open connections, by which one that comes back here is known. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
   #routes = new Routes(NO_ROUTES)
+  /** Set while there are connections to look at. */
+  #looking: Timer | undefined
   /** Where it listens: needed at each connection, and the system takes longer to tell it than a route to be found. */
   #address: HostPort
 
@@ -129,14 +130,18 @@ export class SniGateway {
     this.#clock = options.clock ?? systemClock
     this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock)
     this.#places = new FairPlaces(this.#limits.connections)
-    this.#pending = new PendingConnections({
-      limit: this.#limits.pendingConnections,
-      timeoutMs: this.#limits.handshakeTimeoutMs,
+    this.#pending = new PendingPlaces(this.#limits.pendingConnections)
+    this.#passage = {
       clock: this.#clock,
-      onRefused: (client, reason) => this.#refuse(client, reason),
-    })
-    const socketOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }
-    const create = () => createServer(socketOptions, (socket) => void this.#accept(socket))
+      limits: this.#limits,
+      onHello: (connection, sni, hello) => this.#route(connection, sni, hello),
+      onConnected: (connection, upstream) => this.#connected(connection, upstream),
+      onWentOn: (connection) => this.#wentOn(connection),
+      onFault: (connection, reason, detail) => this.#refuse(connection, reason, detail),
+      onNoEndpoint: (connection, reason) => this.#noEndpoint(connection, reason),
+      onEnd: (connection, upstream) => this.#ended(connection, upstream),
+    }
+    const create = () => createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket))
     this.#server = create()
     this.#others = new Map((options.alsoAt ?? []).map((at) => [create(), at]))
   }
@@ -201,94 +206,99 @@ export class SniGateway {
     await Promise.all(closed)
   }
 
-  async #accept(client: Socket): Promise<void> {
-    const connection = new PassedConnection(client)
+  #accept(client: Socket): void {
+    const connection: Connection = new PassedConnection(client, this.#passage)
     this.#open.add(connection)
-    this.#pending.add(client)
-    try {
-      const peeked = await this.#peek(client)
-      if (!peeked) return void client.destroy()
-      const { bytes, sni } = peeked
-      if (sni === undefined) return this.#refuse(client, 'no server name')
-      const route = this.#routes.match(sni)
-      if (!route) return this.#refuseForNow(client, 'no route', sni)
-      await this.#pass(connection, client, { bytes, sni }, route)
-    } catch (error) {
-      if (!client.destroyed) this.#refuse(client, 'no client hello', messageOf(error))
-    } finally {
-      this.#open.delete(connection)
-      this.#places.leave(connection.network, connection)
-      connection.forget()
+    this.#looking ??= this.#clock.after(LOOK_MS, () => this.#look())
+    const gone = this.#pending.take(connection)
+    if (gone) this.#refuse(gone, 'too many connections without a handshake')
+  }
+
+  #look(): void {
+    const nowMs = this.#clock.nowMs()
+    this.#looking = undefined
+    for (const connection of this.#open) {
+      if (connection.look(nowMs)) this.#looking ??= this.#clock.after(LOOK_MS, () => this.#look())
     }
   }
 
-  /** The client has answered the server's first flight, which strangers do not do without a certificate of their own. */
-  #wentOn(connection: PassedConnection, client: Socket): void {
-    this.#pending.known(client)
-    connection.network = networkOf(client.remoteAddress ?? '')
-    const gone = this.#places.take(connection.network, connection)
-    if (gone?.client) this.#refuse(gone.client, 'too many connections')
+  #route(connection: Connection, sni: string | undefined, hello: Buffer): void {
+    const route = sni === undefined ? undefined : this.#routes.match(sni)
+    // No two connections begin with the same random bytes: one that does has come back here, from gateway to gateway.
+    const beginning = hello.toString('latin1', 0, RANDOM_END)
+    if (sni === undefined) this.#refuse(connection, 'no server name')
+    else if (route === undefined) this.#refuseForNow(connection, 'no route', sni)
+    else if (this.#hellos.has(beginning)) this.#refuse(connection, 'it runs in a circle', sni)
+    else this.#pass(connection, sni, route, beginning)
   }
 
-  #refuse(client: Socket, reason: string, detail?: string): void {
-    this.#log.warn(`${reason} ${detail ?? ''}`, 'connection refused', this.#refused(client, reason, detail))
+  /** Has the route's endpoints tried in random order. */
+  #pass(connection: Connection, sni: string, route: GatewayRoute, beginning: string): void {
+    this.#hellos.add(beginning)
+    const counters = this.#countersOf(route)
+    counters.active++
+    const others = route.endpoints.filter((endpoint) => !this.#isSelf(endpoint))
+    const endpoints = shuffled(others, this.#options.random ?? systemRandom).slice(0, this.#limits.attempts)
+    connection.routed = { sni, route, endpoints, beginning, counters }
+    connection.pass(endpoints, route.endpoints.length > 0 ? 'that is this gateway itself' : '')
+  }
+
+  #connected({ routed }: Connection, upstream: Socket): void {
+    if (routed === undefined) return
+    const { route, counters } = routed
+    counters.connections++
+    if (route.datacenter !== undefined) this.traffic.count(route.datacenter, upstream)
+    this.#options.metrics?.count('hanse.gateway.connections', 1, { route: route.name })
+  }
+
+  #wentOn(connection: Connection): void {
+    this.#pending.leave(connection)
+    const gone = this.#places.take(connection.network, connection)
+    if (gone) this.#refuse(gone, 'too many connections')
+  }
+
+  #noEndpoint(connection: Connection, reason: string): void {
+    if (connection.routed === undefined) return
+    const { sni, route, endpoints, counters } = connection.routed
+    counters.failures++
+    this.#options.metrics?.count('hanse.gateway.failures', 1, { route: route.name })
+    const tried = endpointTexts(endpoints.length > 0 ? endpoints : route.endpoints)
+    const { message } = proxyError('GATEWAY_NO_ENDPOINT', { sni, tried, reason })
+    this.#refuseForNow(connection, 'no endpoint answers', sni, message)
+  }
+
+  #ended(connection: Connection, upstream: Socket | undefined): void {
+    this.#open.delete(connection)
+    this.#pending.leave(connection)
+    this.#places.leave(connection.network, connection)
+    if (connection.routed === undefined) return
+    const { beginning, counters } = connection.routed
+    connection.routed = undefined
+    this.#hellos.delete(beginning)
+    counters.active--
+    counters.bytesToUpstream += upstream?.bytesWritten ?? 0
+    counters.bytesToClient += upstream?.bytesRead ?? 0
+  }
+
+  #refuse(connection: Connection, reason: string, detail?: string): void {
+    this.#log.warn(`${reason} ${detail ?? ''}`, 'connection refused', this.#refused(connection, reason, detail))
   }
 
   /**
    * Refuses a connection that may succeed later: while a datacenter starts or joins, others call it before its gateways
    * and servers are known.
    */
-  #refuseForNow(client: Socket, reason: string, sni: string, detail = sni): void {
-    this.#log.warnOfLasting(`${reason} ${sni}`, 'connection refused', this.#refused(client, reason, detail))
+  #refuseForNow(connection: Connection, reason: string, sni: string, detail = sni): void {
+    this.#log.warnOfLasting(`${reason} ${sni}`, 'connection refused', this.#refused(connection, reason, detail))
   }
 
-  #refused(client: Socket, reason: string, detail: string | undefined): LogFields {
+  #refused(connection: Connection, reason: string, detail: string | undefined): LogFields {
     this.#options.metrics?.count('hanse.gateway.refused', 1, { reason })
-    const from = formatHostPort(client.remoteAddress ?? 'unknown', client.remotePort ?? 0)
-    client.destroy()
+    const { client } = connection
+    const from = formatHostPort(client?.remoteAddress ?? 'unknown', client?.remotePort ?? 0)
+    this.#pending.leave(connection)
+    connection.cut()
     return { from, reason, detail }
-  }
-
-  /**
-   * Reads up to the end of the ClientHello; undefined when the client left before a single byte.
-   *
-   * @throws CLIENT_HELLO_INVALID, also when time runs out
-   */
-  #peek(client: Socket): Promise<{ bytes: Buffer; sni: string | undefined } | undefined> {
-    return new Promise((resolve, reject) => {
-      let bytes: Buffer = Buffer.alloc(0)
-      const stop = () => {
-        timer.cancel()
-        client.pause()
-        client.removeListener('data', onData)
-        client.removeListener('end', onEnd)
-        client.removeListener('close', onEnd)
-      }
-      const onEnd = () => {
-        stop()
-        if (bytes.length === 0) resolve(undefined)
-        else reject(new Error(`the client left after ${bytes.length} bytes`))
-      }
-      const onData = (chunk: Buffer) => {
-        bytes = bytes.length === 0 ? chunk : Buffer.concat([bytes, chunk])
-        try {
-          const hello = parseClientHello(bytes)
-          if (!hello.complete) return
-          stop()
-          resolve({ bytes, sni: hello.sni })
-        } catch (error) {
-          stop()
-          reject(error)
-        }
-      }
-      const timer = this.#clock.after(this.#limits.peekTimeoutMs, () => {
-        stop()
-        reject(new Error(`it was not complete in ${this.#limits.peekTimeoutMs} ms`))
-      })
-      client.on('data', onData)
-      client.on('end', onEnd)
-      client.on('close', onEnd)
-    })
   }
 
   #countersOf(route: GatewayRoute): RouteCounters {
@@ -297,66 +307,6 @@ export class SniGateway {
     const made = { connections: 0, active: 0, failures: 0, bytesToUpstream: 0, bytesToClient: 0 }
     this.#counters.set(route.name, made)
     return made
-  }
-
-  async #pass(
-    connection: PassedConnection,
-    client: Socket,
-    { bytes, sni }: { readonly bytes: Buffer; readonly sni: string },
-    route: GatewayRoute,
-  ): Promise<void> {
-    const counters = this.#countersOf(route)
-    const { metrics } = this.#options
-    // No two connections begin with the same random bytes: this one has come back here, from gateway to gateway.
-    const beginning = bytes.toString('latin1', 0, RANDOM_END)
-    if (this.#hellos.has(beginning)) return this.#refuse(client, 'it runs in a circle', sni)
-    this.#hellos.add(beginning)
-    counters.active++
-    try {
-      const upstream = await this.#connectAny(connection, sni, route)
-      if (client.destroyed) return void upstream.destroy()
-      counters.connections++
-      if (route.datacenter !== undefined) this.traffic.count(route.datacenter, upstream)
-      metrics?.count('hanse.gateway.connections', 1, { route: route.name })
-      client.once('data', () => this.#wentOn(connection, client))
-      connection.relay = new Relay(client, upstream, this.#clock, bytes)
-      await connection.relay.closed
-      counters.bytesToUpstream += upstream.bytesWritten
-      counters.bytesToClient += upstream.bytesRead
-    } catch (error) {
-      if (client.destroyed) return
-      counters.failures++
-      metrics?.count('hanse.gateway.failures', 1, { route: route.name })
-      this.#refuseForNow(client, 'no endpoint answers', sni, messageOf(error))
-    } finally {
-      this.#hellos.delete(beginning)
-      counters.active--
-    }
-  }
-
-  /** Tries the route's endpoints in random order. */
-  async #connectAny(connection: PassedConnection, sni: string, route: GatewayRoute): Promise<Socket> {
-    const { attempts, connectTimeoutMs, totalConnectTimeoutMs } = this.#limits
-    const others = route.endpoints.filter((endpoint) => !this.#isSelf(endpoint))
-    const endpoints = shuffled(others, this.#options.random ?? systemRandom).slice(0, attempts)
-    const deadlineMs = this.#clock.nowMs() + totalConnectTimeoutMs
-    let reason = route.endpoints.length > 0 ? 'that is this gateway itself' : ''
-    for (const { host, port } of endpoints) {
-      const leftMs = deadlineMs - this.#clock.nowMs()
-      if (connection.client?.destroyed || leftMs <= 0) break
-      const timeoutMs = Math.min(connectTimeoutMs, leftMs)
-      try {
-        const { socket, connected } = beginTcp({ host, port, timeoutMs, clock: this.#clock, allowHalfOpen: true })
-        connection.upstream = socket
-        return await connected
-      } catch (error) {
-        reason = messageOf(error)
-      } finally {
-        connection.upstream = undefined
-      }
-    }
-    const tried = endpointTexts(endpoints.length > 0 ? endpoints : route.endpoints)
-    throw proxyError('GATEWAY_NO_ENDPOINT', { sni, tried, reason })
   }
 
   #isSelf({ host, port }: HostPort): boolean {
