@@ -268,7 +268,7 @@ export function catalogWrites(plan: Plan): CatalogWrites {
       const { coordinates } = plan.tables()
       const node = requireNode(plan, coordinate.Node)
       const key = coordinateKey(coordinate.Node, coordinate.Segment)
-      if (coordinates.get(key) === undefined) plan.touchGuard(nodeGuard(firstPart(key)))
+      if (coordinates.get(key) === undefined) addToNode(plan, node.key)
       return plan.put(coordinates, key, { ...coordinate, Node: node.value.Node })
     },
     putVirtualAddress(address) {
@@ -281,6 +281,11 @@ export function catalogWrites(plan: Plan): CatalogWrites {
 
 const nodeGuard = (node: string): string => `node:${node}`
 const nodeIdGuard = (id: string): string => `node-id:${id}`
+
+/** A node that this write makes needs no guard: whoever relies on one has read the node, or a record on it, which is then another. */
+function addToNode(plan: Plan, key: string): void {
+  if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))
+}
 
 /** @throws STATE_MISSING_NODE */
 function requireNode(plan: Plan, name: string): Row<Node> {
@@ -346,7 +351,7 @@ function serviceWrites(plan: Plan): Pick<CatalogWrites, 'putService' | 'deleteSe
       const key = serviceKey(node, service.ID)
       const old = services.get(key)
       const changed = plan.put(services, key, service)
-      if (old === undefined) plan.touchGuard(nodeGuard(nodeKey(node)))
+      if (old === undefined) addToNode(plan, nodeKey(node))
       else if (changed) passOnToChecks(plan, node, old.value, service)
       return changed
     },
@@ -394,7 +399,7 @@ function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'
       const node = requireNode(plan, check.Node)
       const key = checkKey(check.Node, check.CheckID)
       const old = checks.get(key)
-      if (old?.value.ServiceID !== check.ServiceID) plan.touchGuard(nodeGuard(node.key))
+      if (old?.value.ServiceID !== check.ServiceID) addToNode(plan, node.key)
       // No session depends on a check that was critical or is new.
       if (check.Status === 'critical' && old !== undefined && old.value.Status !== 'critical') {
         endSessionsOfCheck(plan, node.key, key)

@@ -8,7 +8,7 @@ import { DirEntry, Session } from '#codec'
 import { openMemory } from '#store'
 import { lagging } from '../store/lagging-fixture.ts'
 import type { State } from './state.ts'
-import { check, entry, node, stateOver } from './test-state.ts'
+import { check, entry, node, service, stateOver } from './test-state.ts'
 import type { WriteTx } from './transactions.ts'
 
 const session = Session.of({ ID: 's1', Node: 'n1', NodeChecks: ['c1'] })
@@ -68,6 +68,28 @@ for (const { what, there, here, value } of CASES) {
     await inner.close()
   })
 }
+
+test('a node that another server has made anew is deleted with what is on it now, though the news is late', async () => {
+  const inner = await openMemory()
+  const other = await stateOver(inner)
+  await other.write((tx) => tx.putNode(node('n1')))
+  const { engine, committing, letGo } = lagging(inner)
+  const late = await stateOver(engine)
+  await other.write((tx) => tx.deleteNode('n1'))
+  await other.write((tx) => [
+    tx.putNode(node('n1')),
+    tx.putService('n1', service('web')),
+    tx.putCheck(check('n1', 'c')),
+  ])
+  const deleting = late.write((tx) => tx.deleteNode('n1'))
+  await committing
+  letGo()
+  await deleting
+  const left = other.read((tx) => [tx.nodes.all(), tx.services.records(), tx.checks.inState('any')]).value
+  assert.deepEqual(left, [[], [], []])
+  await Promise.all([other.close(), late.close()])
+  await inner.close()
+})
 
 test('what is refused with all the news there is refused once: the work runs no more than it must', async () => {
   const engine = await openMemory()

@@ -142,6 +142,11 @@ export class Plan {
     }
   }
 
+  /** Whether a record is written on the condition that it is not there. */
+  creates<T extends object>(table: Table<T>, key: string): boolean {
+    return this.#writes.get(table.storedKey(key))?.expect === 0
+  }
+
   /** Makes the commit fail when another write has touched this guard since. */
   relyOnGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
