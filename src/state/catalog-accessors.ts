@@ -43,6 +43,8 @@ export interface ServicesReader {
   all(): readonly ServiceInstance[]
   /** The same without their nodes, which take most of the time in a large catalog. */
   records(): readonly NodeService[]
+  /** Of these the proxies, gateways and connect-native instances; changes only with them. */
+  ofMesh(): readonly NodeService[]
   /** Names in order, each with the tags of its instances in the order they are first met; changes only with these. */
   names(): ReadonlyMap<string, readonly string[]>
 }
@@ -190,6 +192,11 @@ function servicesReads(source: ReadSource): ServicesReader {
       const { services } = source.tables()
       source.see(services.allTopic())
       return values(services.rows)
+    },
+    ofMesh() {
+      const { services } = source.tables()
+      source.see(services.bucketTopic('mesh', ''))
+      return values(services.bucket('mesh', ''))
     },
     names() {
       const { names } = source.tables()

@@ -55,6 +55,8 @@ export const servicesTable: TableDeclaration<NodeService> = {
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
     connect: { of: connectTarget, wider: 'connectHealth' },
+    // One list; the slot of the whole table is written with each deletion anyway.
+    mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstPart(key)}`],
   compact: (service) => {

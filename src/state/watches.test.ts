@@ -148,6 +148,31 @@ test('a write wakes whom it concerns, and nobody else', () =>
     for (const [what, work, expected] of cases) assert.deepEqual(await woken(state, work), expected, what)
   }))
 
+test('the instances of the mesh are a list of their own, which other instances do not wake', () =>
+  withState(async (state) => {
+    await state.write(seed)
+    const native = { ...service('web').Connect, Native: true }
+    const steps: readonly [(tx: WriteTx) => unknown, boolean, readonly string[]][] = [
+      [(tx) => tx.putService('n2', service('db')), false, []],
+      [(tx) => tx.putService('n2', service('way', { Kind: 'terminating-gateway' })), true, ['way']],
+      [(tx) => tx.putService('n1', service('web', { Connect: native })), true, ['web', 'way']],
+      [(tx) => tx.putCheck(check('n1', 'web', { ServiceID: 'web', Status: 'critical' })), false, ['web', 'way']],
+      [(tx) => tx.putService('n1', service('web')), true, ['way']],
+      [(tx) => tx.deleteNode('n2'), true, []],
+    ]
+    const read = () => state.read((tx) => tx.services.ofMesh().map(({ ID }) => ID))
+    for (const [work, wakes, listed] of steps) {
+      const before = read()
+      let isWoken = false
+      before.watch.onFire(() => {
+        isWoken = true
+      })
+      const { index } = await state.write(work)
+      const after = read()
+      assert.deepEqual([isWoken, after.value, after.index], [wakes, listed, wakes ? index : before.index], String(work))
+    }
+  }))
+
 test('a watch fires once, after the whole batch is applied, and can be cancelled', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putKv(entry('a', '1')))

@@ -60,9 +60,7 @@ function dueIn(tx: ReadTx, datacenter: string): Due {
   for (const name of held) wanted.delete(foldCase(name))
   const isUntold = (service: NodeService) => withVirtualAddresses(tx, service) !== service
   // Mostly there are none: their nodes are looked up only where there are.
-  const untold = tx.services.records().some(isUntold)
-    ? tx.services.all().filter(({ service }) => isUntold(service))
-    : []
+  const untold = tx.services.ofMesh().some(isUntold) ? tx.services.all().filter(({ service }) => isUntold(service)) : []
   return { missing: [...wanted.values()], unused, untold }
 }
 
@@ -89,7 +87,7 @@ function namesOf(service: NodeService): readonly string[] {
  * gateways.
  */
 export function servicesInMesh(tx: ReadTx): readonly string[] {
-  const called = tx.services.records().filter(isCalledInMesh).flatMap(namesOf)
+  const called = tx.services.ofMesh().filter(isCalledInMesh).flatMap(namesOf)
   const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => linksOf(tx, Name))
   return [...called, ...linked.map(({ Service }) => Service.Name)].filter((name) => name !== '')
 }
