@@ -34,6 +34,8 @@ const ENTRIES = [
   'src/api/readers/reader-thread.ts',
   'src/local/demo-service.ts',
 ]
+/** The gRPC library loads this only to serve its statistics and reports of load. A server would keep its text in memory. */
+const UNUSED_PACKAGE = /\/node_modules\/@grpc\/proto-loader\//
 /** What of the checkout the release has as it is; `docs/` and the tests stay out. */
 const COPIED = ['bin/hanse', 'scripts/node.sh', 'LICENSE', 'README.md']
 const COPIED_FOLDERS = ['charts', 'systemd']
@@ -65,6 +67,7 @@ export async function buildRelease(out = join(root, 'dist')) {
     treeshake: { moduleSideEffects: [{ test: /\/src\//, sideEffects: false }] },
     plugins: [
       { name: 'own files', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } },
+      { name: 'unused package', load: { filter: { id: UNUSED_PACKAGE }, handler: () => 'module.exports = {}' } },
       { name: 'plain characters', generateBundle: (_, files) => Object.values(files).forEach(escapeCharacters) },
     ],
   })

@@ -36,8 +36,13 @@ if [ -z "$node" ]; then
       '' | *[!0-9]*) ;;
       *) if [ "${version%%.*}" -ge "$MIN_MAJOR" ]; then node=$system; fi ;;
     esac
-    # It only saves memory, and a later Node that does not know it would not start.
-    if [ "${1:-}" = --no-node-snapshot ] && [ "${version%%.*}" != "$MIN_MAJOR" ]; then shift; fi
+    # These only save memory, and a later Node that does not know one of them would not start.
+    while [ "${version%%.*}" != "$MIN_MAJOR" ]; do
+      case ${1:-} in
+        --no-node-snapshot | --no-maglev | --flush-baseline-code) shift ;;
+        *) break ;;
+      esac
+    done
   fi
 fi
 

@@ -255,12 +255,15 @@ test('bin/hanse keeps its compile cache in a folder of this user alone', (t) => 
   assert.equal(statSync(join(env.HOME, '.cache/hanse/compile')).mode & 0o777, 0o700)
 })
 
-test("bin/hanse starts only a server without Node's snapshot, and only in a Node that is known to allow it", (t) => {
+test('bin/hanse starts only a server with the options that save memory, and only in a Node that is known to have them', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join(), process.argv[2])' })
-  assert.match(hanse(join(folder, 'bin/hanse'), ['agent']).stdout, /,--no-node-snapshot,--expose-gc agent\n$/)
+  assert.match(
+    hanse(join(folder, 'bin/hanse'), ['agent']).stdout,
+    /,--no-node-snapshot,--no-maglev,--flush-baseline-code,--expose-gc agent\n$/,
+  )
   assert.doesNotMatch(hanse(join(folder, 'bin/hanse'), ['members', 'agent']).stdout, /snapshot/)
   for (const [version, expected] of [
-    ['24.1.0', / --no-node-snapshot --expose-gc \S+main.ts agent\n$/],
+    ['24.1.0', / --no-node-snapshot --no-maglev --flush-baseline-code --expose-gc \S+main.ts agent\n$/],
     ['26.0.0', /Warning --expose-gc \S+main.ts agent\n$/],
   ] as const) {
     const other = madeUpCheckout(t, { pinned: false, systemNode: fakeNode(version) })

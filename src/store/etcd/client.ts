@@ -297,6 +297,8 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
     'grpc.keepalive_time_ms': 10_000,
     'grpc.keepalive_timeout_ms': 5_000,
     'grpc.service_config_disable_resolution': 1,
+    // Nobody asks the library for its statistics.
+    'grpc.enable_channelz': 0,
     // The proxies in the environment are for the way to the internet.
     'grpc.enable_http_proxy': 0,
     ...(identity?.serverName ? { 'grpc.ssl_target_name_override': identity.serverName } : {}),
