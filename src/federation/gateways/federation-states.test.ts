@@ -3,8 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
 import { FederationState } from '#codec'
-import { compareFederationStates } from './federation-states.ts'
+import { State } from '#state'
+import { openMemory } from '#store'
+import { compareFederationStates, FederationStateAntiEntropy, TELL_AGAIN_MS } from './federation-states.ts'
 
 const remote = (datacenter: string, index: number) => FederationState.of({ Datacenter: datacenter, ModifyIndex: index })
 const copy = (datacenter: string, primaryIndex: number) =>
@@ -26,4 +29,36 @@ test('compareFederationStates() writes what is new or changed and deletes what i
 test('compareFederationStates() of a primary that began anew writes its lower indexes too', () => {
   const { upserts } = compareFederationStates([copy('dc1', 500)], [remote('dc1', 3)])
   assert.deepEqual(names(upserts), ['dc1'])
+})
+
+test('a primary is told again when no copy follows of what it was told, and no more once there is one', async (t) => {
+  const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom }
+  const engine = await openMemory()
+  const state = await State.open({ ...dependencies, engine, metrics: new Metrics(), datacenter: 'dc2' })
+  const told: (FederationState | null)[] = []
+  const telling = new FederationStateAntiEntropy('dc2', {
+    ...dependencies,
+    state,
+    servers: () => [],
+    apply: async (request) => void told.push(request.State),
+  })
+  t.after(async () => {
+    telling.stop()
+    await state.close()
+    await engine.close()
+  })
+  const minutesPass = async (minutes: number) => {
+    for (let step = 0; step < 10 * minutes; step++) {
+      await new Promise(setImmediate)
+      dependencies.clock.advance(TELL_AGAIN_MS / 10)
+    }
+    await new Promise(setImmediate)
+  }
+  telling.start()
+  await minutesPass(1.5)
+  const [, again] = told
+  assert.ok(again && told.length === 2)
+  await state.write((tx) => tx.putFederationState(again))
+  await minutesPass(5)
+  assert.equal(told.length, 2)
 })

@@ -6,10 +6,20 @@
  *
  * Source: docs/protocol/federation.md §5, docs/protocol/rpc.md §11.
  */
-import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, Pause, type Random, sleep } from '#base'
+import {
+  Backoff,
+  type BackoffLimits,
+  type Clock,
+  type Logger,
+  messageOf,
+  Pause,
+  type Random,
+  sleep,
+  untilAborted,
+} from '#base'
 import { CheckServiceNode, FederationState, type FederationStateRequest, type SpeakingServer } from '#codec'
 import { servicesInMesh } from '#endpoints'
-import type { ReadTx, State, WriteTx } from '#state'
+import type { ReadTx, State, Watch, WriteTx } from '#state'
 import { LastingFailure } from '../replication/lasting-failure.ts'
 import { changes, writeCopies } from '../replication/replicated-writes.ts'
 import { type Difference, type ReplicatedType, textIn } from '../replication/replication.ts'
@@ -18,6 +28,8 @@ import { type Difference, type ReplicatedType, textIn } from '../replication/rep
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Changes that come in a burst (a gateway and its check registering) are told together. */
 const SETTLE_MS = 25
+/** A primary may lose what it was told before our copy has followed, as when it is restored. */
+export const TELL_AGAIN_MS = 60_000
 /** Datacenters whose states one transaction writes. */
 const STATES_PER_COMMIT = 64
 
@@ -125,7 +137,7 @@ export class FederationStateAntiEntropy {
         failure.succeeded()
         log.debug('told the primary of our mesh gateways', { gateways: value.ours.length })
         // Our copy follows by replication; until it does, or the catalog changes again, there is nothing to tell.
-        await this.#untilFired(watch, signal)
+        await this.#untilFired(watch, signal, TELL_AGAIN_MS)
         await sleep(clock, SETTLE_MS, signal)
       } catch (error) {
         if (signal.aborted) return
@@ -135,22 +147,17 @@ export class FederationStateAntiEntropy {
     }
   }
 
-  #untilFired(
-    watch: { onFire(callback: () => void): () => void; readonly fired: boolean },
-    signal: AbortSignal,
-  ): Promise<void> {
-    return new Promise((resolve, reject) => {
-      if (watch.fired) return resolve()
-      const cancel = watch.onFire(() => {
-        signal.removeEventListener('abort', onAbort)
-        resolve()
-      })
-      const onAbort = () => {
-        cancel()
-        reject(signal.reason)
-      }
-      signal.addEventListener('abort', onAbort, { once: true })
-    })
+  /** @throws the reason of the signal */
+  async #untilFired(watch: Watch, signal: AbortSignal, atMostMs?: number): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const cancel = watch.onFire(resolve)
+    const timer = atMostMs === undefined ? undefined : this.#dependencies.clock.after(atMostMs, resolve)
+    try {
+      await untilAborted(promise, signal)
+    } finally {
+      cancel()
+      timer?.cancel()
+    }
   }
 }
 
