@@ -3,8 +3,8 @@
  * write. A service needs its node, a check its service. Deleting a node or service deletes what is on it and ends the sessions
  * that depend on it. Checks repeat their service's name and tags.
  *
- * Guards (slots.ts) keep these rules between servers: a write that adds something to a node touches the node's guard, and one
- * that deletes everything on it requires the guard untouched.
+ * Guards (slots.ts) keep these rules between servers: a write that adds something to a node that is there touches its guard,
+ * and one that deletes everything on it requires the guard untouched.
  */
 import { foldCase } from '#base'
 import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, VirtualAddress } from '#codec'
@@ -43,7 +43,10 @@ export interface ServicesReader {
   all(): readonly ServiceInstance[]
   /** The same without their nodes, which take most of the time in a large catalog. */
   records(): readonly NodeService[]
-  /** Of these the proxies, gateways and connect-native instances; changes only with them. */
+  /**
+   * Of these the proxies, gateways and connect-native instances; changes only with them. Its index is not for clients: servers of
+   * earlier releases leave no tombstone for an instance that ceases to be one.
+   */
   ofMesh(): readonly NodeService[]
   /** Names in order, each with the tags of its instances in the order they are first met; changes only with these. */
   names(): ReadonlyMap<string, readonly string[]>

@@ -1,8 +1,8 @@
 /**
  * A connection through the mesh gateway, step by step: the client's hello is read, an endpoint connected, and bytes are passed on.
  *
- * The steps have neither promises nor timers of their own, which would be a quarter of what a connection costs. The gateway calls
- * `look()` instead, for as long as that has something to do.
+ * The steps have neither promises nor timers of their own, because clients may make thousands of connections in a second. The
+ * gateway calls `look()` instead, for as long as that has something to do.
  *
  * Sets and Maps hold this and not the sockets: the garbage collector may come late to what one of them once held, and with
  * sockets in them it costs a gateway a tenth of its CPU.
@@ -31,7 +31,7 @@ export interface Passage<C> {
   /** The gateway answers with `pass()` or `cut()`. */
   onHello(connection: C, sni: string | undefined, hello: Buffer): void
   onConnected(connection: C, upstream: Socket): void
-  /** The client has answered the server's first flight, which strangers do not do without a certificate of their own. */
+  /** The client has spoken again since it was passed on. Whether that made sense is for the server to say, by closing. */
   onWentOn(connection: C): void
   /** The gateway answers with `cut()`, as it does to `onNoEndpoint`. */
   onFault(connection: C, reason: 'no client hello' | 'no handshake in time', detail?: string): void

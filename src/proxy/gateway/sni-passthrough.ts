@@ -6,8 +6,8 @@
  * closed, counted, and logged at a limited rate because strangers can cause it.
  *
  * Anyone may send a ClientHello, and each one that is passed on takes a place at a server behind the gateway. Until the
- * client has spoken a second time, which it does only to go on with the handshake, its connection is one of the pending
- * ones, of which there may be few.
+ * client has spoken again after that, as it does to go on with the handshake, its connection is one of the pending ones,
+ * of which there may be few.
  *
  * Source: docs/protocol/federation.md §6.
  */
