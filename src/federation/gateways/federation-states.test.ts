@@ -1,10 +1,10 @@
 /**
- * What a secondary writes and deletes after comparing federation states.
+ * What a secondary writes and deletes after comparing federation states, and when it tells its own again.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
-import { FederationState } from '#codec'
+import { FederationState, Node, NodeService, ServiceConnect } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
 import { compareFederationStates, FederationStateAntiEntropy, TELL_AGAIN_MS } from './federation-states.ts'
@@ -61,4 +61,18 @@ test('a primary is told again when no copy follows of what it was told, and no m
   await state.write((tx) => tx.putFederationState(again))
   await minutesPass(5)
   assert.equal(told.length, 2)
+
+  await state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
+    tx.putService('n1', NodeService.of({ ID: 'web', Service: 'web', Connect: ServiceConnect.of({ Native: true }) }))
+  })
+  await minutesPass(1.5)
+  assert.deepEqual(
+    told.slice(2).map((each) => each?.Services),
+    [['web'], ['web']],
+  )
+  // As a primary of Consul keeps it.
+  await state.write((tx) => tx.putFederationState({ ...again, UpdatedAt: '2030-01-01T00:00:00Z' }))
+  await minutesPass(5)
+  assert.equal(told.length, 4)
 })

@@ -77,8 +77,8 @@ export class FederationStateAntiEntropy {
   readonly #dependencies: AntiEntropyDependencies
   readonly #stop = new AbortController()
   readonly #pause: Pause
-  /** The services that the primary was told last: one of Consul does not keep them. */
-  #toldServices = ''
+  /** The services that the primary was told last, since one of Consul does not keep them; and the index of our copy before. */
+  #told: { readonly services: string; readonly before: number | undefined } | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
@@ -111,7 +111,9 @@ export class FederationStateAntiEntropy {
         stored: tx.federationStates.get(this.#datacenter),
       }))
       const services = value.services.join()
-      const knownServices = value.stored?.Services?.join() ?? this.#toldServices
+      const copied = value.stored?.ModifyIndex
+      const arrived = this.#told?.before === copied ? undefined : this.#told?.services
+      const knownServices = value.stored?.Services?.join() ?? arrived ?? ''
       const same =
         value.stored !== undefined &&
         essence(value.stored.MeshGateways) === essence(value.ours) &&
@@ -132,7 +134,7 @@ export class FederationStateAntiEntropy {
             UpdatedAt: new Date(clock.wallMs()).toISOString(),
           }),
         })
-        this.#toldServices = services
+        this.#told = { services, before: copied }
         backoff.reset()
         failure.succeeded()
         log.debug('told the primary of our mesh gateways', { gateways: value.ours.length })
