@@ -2,23 +2,21 @@
  * Envoy's messages: written as JSON, with the names of Envoy's own documentation and under types that are made from its
  * definitions, and turned into bytes by a library.
  *
- * The descriptors take a tenth of a second and some megabytes, so they are loaded with the first proxy that needs them.
+ * The descriptors take some megabytes, so they are loaded with the first proxy that needs them.
  */
 import {
-  createFileRegistry,
   type DescMessage,
-  type FileRegistry,
-  fromBinary,
   fromJson,
   type JsonValue,
   type Message as MessageOfLibrary,
+  type Registry,
   toJson,
 } from '@bufbuild/protobuf'
 import { reflect } from '@bufbuild/protobuf/reflect'
-import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import type { EnvoyMessages } from './definitions/types.ts'
 import { xdsError } from './errors.ts'
 import { JsonWriter } from './json-writer.ts'
+import { lazyRegistry } from './lazy-registry.ts'
 import { patch } from './patch.ts'
 
 /** The full name of one of Envoy's messages. */
@@ -42,10 +40,10 @@ export const typed = <N extends MessageName>(name: N, message: Message<N>): AnyM
 
 /** Writes messages, and reads those that people wrote. */
 export class MessageWriter {
-  readonly #registry: FileRegistry
+  readonly #registry: Registry
   readonly #writer: JsonWriter
 
-  private constructor(registry: FileRegistry) {
+  private constructor(registry: Registry) {
     this.#registry = registry
     this.#writer = new JsonWriter(registry)
   }
@@ -53,9 +51,7 @@ export class MessageWriter {
   /** Loads the descriptors of all messages. */
   static async load(): Promise<MessageWriter> {
     const { DESCRIPTORS } = await import('./definitions/descriptors.ts')
-    return new MessageWriter(
-      createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64'))),
-    )
+    return new MessageWriter(lazyRegistry(Buffer.from(DESCRIPTORS, 'base64')))
   }
 
   /** @throws XDS_MESSAGE_INVALID for a field or a value that the message does not have */
