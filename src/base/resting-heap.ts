@@ -12,8 +12,11 @@ export const LOOK_MS = 30_000
 const REST_SHARE = 0.03
 /** Growth that is worth a collection. */
 export const GARBAGE_BYTES = 2_097_152
-/** A collection stops the thread, for about a tenth of a second at this size. Larger heaps are left to V8, which collects in steps. */
-export const MAX_HEAP_BYTES = 33_554_432
+/**
+ * Room for the code of a federated server that Envoys follow, and a small catalog. A collection stops the thread for a tenth of a
+ * second or more, so larger heaps are left to V8, which collects in steps.
+ */
+export const MAX_HEAP_BYTES = 41_943_040
 
 /** The heap of this thread, and how busy that is. */
 export interface Heap {

@@ -5,7 +5,17 @@
 import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
-import { formatHostPort, HanseError, messageOf, networksOf, outliveFailures, systemClock, systemRandom } from '#base'
+import {
+  collectAtRest,
+  formatHostPort,
+  HanseError,
+  messageOf,
+  networksOf,
+  outliveFailures,
+  ownHeap,
+  systemClock,
+  systemRandom,
+} from '#base'
 import type { PoolName, PoolOptions } from './api.ts'
 import { gossipError } from './errors.ts'
 import { advertiseAddress } from './pool/advertise.ts'
@@ -63,6 +73,8 @@ class GossipThread {
       this.#post({ kind: 'ready', lan: lanFacts, wan: wanFacts })
       systemClock.every(FIGURES_INTERVAL_MS, () => this.#postFigures())
       if (wan) systemClock.every(NAMESAKE_INTERVAL_MS, () => this.#findNamesakes())
+      const heap = ownHeap()
+      if (heap) collectAtRest(heap, systemClock)
     } catch (thrown) {
       await this.#stopPools()
       this.#post({ kind: 'startFailed', error: toErrorMessage(thrown) })
