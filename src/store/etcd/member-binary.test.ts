@@ -89,7 +89,7 @@ test('memberEnvironment() passes on neither settings of etcd nor tokens, and wha
     CONSUL_HTTP_TOKEN: 'secret',
     GOMAXPROCS: '2',
   }
-  assert.deepEqual(memberEnvironment(env), { PATH: '/bin', GOMAXPROCS: '2', GOGC: '50' })
+  assert.deepEqual(memberEnvironment(env), { PATH: '/bin', GOMAXPROCS: '2', GOGC: '25' })
 })
 
 const OPTIONS: EtcdMemberOptions = {
