@@ -209,16 +209,20 @@ export class SniGateway {
   #accept(client: Socket): void {
     const connection: Connection = new PassedConnection(client, this.#passage)
     this.#open.add(connection)
-    this.#looking ??= this.#clock.after(LOOK_MS, () => this.#look())
+    this.#lookSoon()
     const gone = this.#pending.take(connection)
     if (gone) this.#refuse(gone, 'too many connections without a handshake')
+  }
+
+  #lookSoon(): void {
+    this.#looking ??= this.#clock.after(LOOK_MS, () => this.#look())
   }
 
   #look(): void {
     const nowMs = this.#clock.nowMs()
     this.#looking = undefined
     for (const connection of this.#open) {
-      if (connection.look(nowMs)) this.#looking ??= this.#clock.after(LOOK_MS, () => this.#look())
+      if (connection.look(nowMs)) this.#lookSoon()
     }
   }
 
