@@ -5,23 +5,18 @@
  */
 import { createFileRegistry, createMutableRegistry, type DescFile, fromBinary, type Registry } from '@bufbuild/protobuf'
 import { nestedTypes } from '@bufbuild/protobuf/reflect'
-import { BinaryReader } from '@bufbuild/protobuf/wire'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
-
-/** Numbers of fields in the descriptors' own format. */
-const FIELD = { fileOfSet: 1, name: 1, packageOfFile: 2, messageOfFile: 4 } as const
+import { DescriptorNames, DescriptorSet } from '#codec'
 
 /** @param set - a FileDescriptorSet, with all that its files depend on */
-export function lazyRegistry(set: Uint8Array): Registry {
+export function lazyRegistry(set: Buffer): Registry {
   const unread = new Map<string, Uint8Array>()
   /** The files by the full names of their outermost messages. */
   const fileNames = new Map<string, string>()
-  for (const file of valuesOf(set, FIELD.fileOfSet)) {
-    const [name, packageName] = [textOf(file, FIELD.name), textOf(file, FIELD.packageOfFile)]
+  for (const file of DescriptorSet.decode(set).files ?? []) {
+    const { name, packageName, messages } = DescriptorNames.decode(file)
     unread.set(name, file)
-    for (const message of valuesOf(file, FIELD.messageOfFile)) {
-      fileNames.set(`${packageName}.${textOf(message, FIELD.name)}`, name)
-    }
+    for (const message of messages ?? []) fileNames.set(`${packageName}.${message.name}`, name)
   }
 
   const registry = createMutableRegistry()
@@ -44,21 +39,4 @@ export function lazyRegistry(set: Uint8Array): Registry {
     return registry.getMessage(typeName)
   }
   return { ...registry, getMessage: (typeName) => registry.getMessage(typeName) ?? readFor(typeName) }
-}
-
-/** The values of a field that holds texts or messages, as bytes. */
-function valuesOf(message: Uint8Array, field: number): readonly Uint8Array[] {
-  const values: Uint8Array[] = []
-  const reader = new BinaryReader(message)
-  while (reader.pos < reader.len) {
-    const [number, wireType] = reader.tag()
-    if (number === field) values.push(reader.bytes())
-    else reader.skip(wireType)
-  }
-  return values
-}
-
-function textOf(message: Uint8Array, field: number): string {
-  const [bytes = new Uint8Array()] = valuesOf(message, field)
-  return Buffer.from(bytes).toString()
 }
