@@ -4,8 +4,6 @@
  * Yardstick: HAProxy, which reads the server name and passes bytes on as the gateway does, with one thread and else as it is: it does
  * not have the kernel splice connections. Both lead to the same server and are loaded in turn. Needs HANSE_HAPROXY, the path of an
  * HAProxy.
- *
- * What is left to save per GB are runs of the garbage collector over the whole heap, for the memory that node:net takes for each read.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'

@@ -5,8 +5,11 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { systemClock } from '#base'
 import { Relay } from './relay.ts'
+
+const FULL_READ_BYTES = 65_536
 
 const server = createServer({ allowHalfOpen: true })
 server.listen(0, '127.0.0.1')
@@ -23,10 +26,25 @@ async function pair(): Promise<readonly [Socket, Socket]> {
   return [near, far]
 }
 
-async function relayed() {
+/** Both ends of a connection with TLS, by a key that they share. */
+async function tlsPair(): Promise<readonly [Socket, Socket]> {
+  const [near, far] = await pair()
+  const psk = randomBytes(32)
+  const tlsServer = createTlsServer({ allowHalfOpen: true, pskCallback: () => psk })
+  const accepted = once(tlsServer, 'secureConnection')
+  tlsServer.emit('connection', far)
+  const checkServerIdentity = () => undefined
+  const secureNear = connectTls({ socket: near, pskCallback: () => ({ psk, identity: 'test' }), checkServerIdentity })
+  const [secureFar]: Socket[] = await accepted
+  assert.ok(secureFar)
+  for (const socket of [secureNear, secureFar]) socket.on('error', () => {})
+  return [secureNear, secureFar]
+}
+
+async function relayed(upstreamPair = pair) {
   const [caller, client] = await pair()
-  const [upstream, called] = await pair()
-  return { caller, called, relay: new Relay(client, upstream, systemClock) }
+  const [upstream, called] = await upstreamPair()
+  return { caller, client, called, relay: new Relay(client, upstream, systemClock) }
 }
 
 /** Reads to the end, with a pause now and then. */
@@ -37,15 +55,30 @@ async function readSlowly(socket: Socket): Promise<Buffer> {
   return Buffer.concat(chunks)
 }
 
-test('Relay passes on all bytes in order, both ways at once, to receivers that are slower than senders', async () => {
-  const { caller, called, relay } = await relayed()
-  const [asked, answered] = [randomBytes(20_000_000), randomBytes(30_000_000)]
-  caller.end(asked)
-  called.end(answered)
-  const [atCalled, atCaller] = await Promise.all([readSlowly(called), readSlowly(caller)])
-  assert.ok(atCalled.equals(asked) && atCaller.equals(answered))
-  await relay.closed
-})
+for (const [way, upstreamPair] of [
+  ['plain', pair],
+  ['TLS', tlsPair],
+] as const) {
+  test(`Relay passes on all bytes in order, both ways at once, to receivers that are slower than senders (${way})`, async () => {
+    const { caller, called, relay } = await relayed(upstreamPair)
+    const [asked, answered] = [randomBytes(20_000_000), randomBytes(30_000_000)]
+    caller.end(asked)
+    called.end(answered)
+    const [atCalled, atCaller] = await Promise.all([readSlowly(called), readSlowly(caller)])
+    assert.ok(atCalled.equals(asked) && atCaller.equals(answered))
+    await relay.closed
+  })
+
+  test(`Relay gives back the memory of full reads that it has passed on, without the garbage collector (${way})`, async () => {
+    const { caller, client, called, relay } = await relayed(upstreamPair)
+    const full: Buffer[] = []
+    client.on('data', (chunk: Buffer) => chunk.length === FULL_READ_BYTES && full.push(chunk))
+    caller.end(Buffer.alloc(10_000_000))
+    called.end()
+    await Promise.all([readSlowly(called), readSlowly(caller), relay.closed])
+    assert.deepEqual(new Set(full.map(({ buffer }) => buffer.byteLength)), new Set([0]))
+  })
+}
 
 test('Relay lets one side send on after the other has ended, and closes both once both have', async () => {
   const { caller, called, relay } = await relayed()

@@ -10,6 +10,8 @@ import { type Clock, sleep } from '#base'
 /** Silence after an answer that counts as the end of a call. */
 export const QUIET_MS = 1_000
 const LOOK_AGAIN_MS = 50
+/** From this length on it pays to give the memory of a chunk back at once. */
+const LARGE_BYTES = 8 * 1024
 
 /** A connection that its proxy closes in good order when it stops. */
 export interface Drainable {
@@ -42,7 +44,8 @@ export class Relay implements Drainable {
   /**
    * Relays until both sides have ended, or one breaks. When one side ends, the other one may still send.
    *
-   * @param client - open, as is `upstream`: one that is closed already would never be heard of again
+   * @param client - open, as is `upstream`: one that is closed already would never be heard of again. Who else listens to their
+   *   data must not keep it.
    * @param first - bytes of the client that were read already
    */
   constructor(client: Socket, upstream: Socket, clock: Clock, first?: Buffer) {
@@ -92,8 +95,12 @@ export class Relay implements Drainable {
     from.on('data', (chunk: Buffer) => {
       this.#asked = asked
       this.#spokeMs = this.#clock.nowMs()
+      if (!to.writable) return
+      const own = memoryOf(chunk)
+      // Left to the garbage collector it piles up by tens of MB, and has that go over the whole heap many times in a second.
+      const hasRoom = own ? to.write(chunk, (error) => error || own.transfer(0)) : to.write(chunk)
       // Mostly the system has taken all of it by now.
-      if (!to.writable || to.write(chunk) || to.writableLength === 0) return
+      if (hasRoom || to.writableLength === 0) return
       from.pause()
       to.once('drain', () => from.resume())
     })
@@ -109,6 +116,16 @@ export class Relay implements Drainable {
     else from.on('end', onEnd)
     from.resume()
   }
+}
+
+/**
+ * The memory of a large chunk, to be given back once that is written. Undefined where the chunk is only a part of it: other chunks may
+ * share that, as those of TLS do.
+ */
+function memoryOf(chunk: Buffer): ArrayBuffer | undefined {
+  if (chunk.length < LARGE_BYTES) return undefined
+  const { buffer } = chunk
+  return buffer instanceof ArrayBuffer && buffer.byteLength === chunk.length ? buffer : undefined
 }
 
 /** Whether the system has all that was written. On TLS the end is a message of its own, which is still to be written. */
