@@ -7,7 +7,7 @@
 import type { ChangeBatch } from './engine.ts'
 import { storeError } from './errors.ts'
 
-/** The most batches that are kept for subscribers that begin behind. */
+/** The most batches that are kept for subscribers that begin behind, unless the engine says otherwise. */
 export const MAX_KEPT_BATCHES = 1024
 /** The most bytes of keys and values that are kept with them. */
 export const MAX_KEPT_BYTES = 16_777_216
@@ -38,6 +38,7 @@ export class ChangeLog {
   /** Linked, because with most writes one is added behind and one is dropped in front. */
   #oldest: Kept | undefined
   #newest: Kept | undefined
+  readonly #mostBatches: number
   #keptBatches = 0
   #keptBytes = 0
   #holds = 0
@@ -46,8 +47,12 @@ export class ChangeLog {
   #revision: number
   #lastBatch: number
 
-  /** @param revision - the store's revision at the start; nothing before it can be followed */
-  constructor(revision: number) {
+  /**
+   * @param revision - the store's revision at the start; nothing before it can be followed
+   * @param mostBatches - that are kept while nobody holds them
+   */
+  constructor(revision: number, mostBatches = MAX_KEPT_BATCHES) {
+    this.#mostBatches = mostBatches
     this.#floor = revision
     this.#revision = revision
     this.#lastBatch = revision
@@ -96,7 +101,7 @@ export class ChangeLog {
   /** Drops the oldest batches that are too many. */
   #drop(): void {
     const isHeld = this.#holds > 0
-    const mostBatches = isHeld ? MAX_HELD_BATCHES : MAX_KEPT_BATCHES
+    const mostBatches = isHeld ? MAX_HELD_BATCHES : this.#mostBatches
     const mostBytes = isHeld ? MAX_HELD_BYTES : MAX_KEPT_BYTES
     while (this.#oldest && (this.#keptBatches > mostBatches || this.#keptBytes > mostBytes)) {
       const { batch, bytes, next } = this.#oldest

@@ -33,6 +33,11 @@ const DEFAULT_MAX_BYTES = 8_589_934_592
 
 /** From here on a batch waits for the writers of the one before: to answer them takes less than another commit. */
 const SLOW_COMMIT_MS = 5
+/**
+ * Few, because writes wait during a load, so its subscriber begins at the last one. Batches that are kept for long outlive the young
+ * generation, and to collect them costs a small write a fifth of its CPU.
+ */
+const KEPT_BATCHES = 64
 
 export interface MemoryOptions {
   /** Size that the database may grow to, in bytes. */
@@ -102,7 +107,7 @@ class SqliteEngine implements Engine {
     this.#path = directory?.path ?? ':memory:'
     this.#directory = directory
     this.#channel = channel
-    this.#log = new ChangeLog(revision)
+    this.#log = new ChangeLog(revision, KEPT_BATCHES)
     this.#leases = new LocalLeases(this.#path)
     this.#metrics = metrics
   }
