@@ -62,14 +62,14 @@ export class Plan {
   #whole = false
   #tables: Tables
   #revision = 0
-  readonly #writes = new Map<string, Planned>()
-  readonly #bulk = new Map<string, Planned>()
-  readonly #conditions = new Map<string, number>()
+  #writes = new Map<string, Planned>()
+  #bulk = new Map<string, Planned>()
+  #conditions = new Map<string, number>()
   /** Conditions of the whole write. Many writes may share them, so writers do not take turns there. */
   #grounds: readonly RecordVersion[] = []
   /** Maps each record that was there before to the slots of the lists that it has left. */
-  readonly #tombstones = new Map<string, () => Iterable<string>>()
-  readonly #undo: (() => void)[] = []
+  #tombstones = new Map<string, () => Iterable<string>>()
+  #undo: (() => void)[] = []
   /** Bytes of all that a round would commit by now, or a little more. */
   #roundBytes = 0
   #roundFull = false
@@ -95,11 +95,11 @@ export class Plan {
     this.#revision = revision
     this.#resumed = resumed
     this.#whole = whole
-    // To clear an empty one costs as much as to make a new one.
-    for (const planned of [this.#writes, this.#bulk, this.#conditions, this.#tombstones]) {
-      if (planned.size > 0) planned.clear()
-    }
-    this.#undo.length = 0
+    // Not by clear(): V8 links what a Map held to what it holds next, so all plans would outlive the young generation.
+    this.#writes = new Map()
+    this.#conditions = new Map()
+    if (this.#bulk.size > 0) this.#bulk = new Map()
+    if (this.#tombstones.size > 0) this.#tombstones = new Map()
     this.#roundBytes = 0
     this.#roundFull = false
     this.#together = false
@@ -262,7 +262,7 @@ export class Plan {
       this.#addTombstones(this.#bulk.has(key) ? this.#bulk : this.#writes, tombstones())
     }
     for (const undo of this.#undo.reverse()) undo()
-    this.#undo.length = 0
+    this.#undo = []
     this.#over = true
   }
 

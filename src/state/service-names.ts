@@ -52,6 +52,7 @@ export class ServiceNames {
 
   /** Called once all changes are in the table. @returns whether the list changed */
   update(index: number): boolean {
+    if (this.#suspects.size === 0) return false
     let changed = false
     for (const name of this.#suspects) {
       const tags = this.#tagsOf(name, this.#counts.get(name)?.size)

@@ -48,7 +48,9 @@ export interface WriteOptions {
   readonly grounds?: Watch | undefined
 }
 
-interface RunOptions extends WriteOptions {
+interface RunOptions {
+  readonly whole: boolean
+  readonly grounds: Watch | undefined
   readonly resumed: boolean
 }
 
@@ -60,7 +62,7 @@ interface Run<T> {
 /** A run that may be committed: its keys are held until they are released. Or one that has to wait for a key. */
 interface Turn<T> extends Run<T> {
   readonly release: (() => void) | undefined
-  readonly blockedBy?: string | undefined
+  readonly blockedBy: string | undefined
 }
 
 /** The one way to a datacenter's data: `read()` and `write()` hand a transaction to a function. */
@@ -199,7 +201,7 @@ export class State {
     }
   }
 
-  async #tryUntilDone<T>(work: (tx: WriteTx) => T, options: WriteOptions): Promise<Written<T>> {
+  async #tryUntilDone<T>(work: (tx: WriteTx) => T, { whole = false, grounds }: WriteOptions): Promise<Written<T>> {
     let resumed = false
     let caughtUp = false
     // The work has not seen what arrived after it began, whether or not anyone had to wait for it.
@@ -213,7 +215,8 @@ export class State {
       const begunAt = this.#follower.revision
       let turn: Turn<T>
       try {
-        const how = { ...options, resumed }
+        // The first round was allowed; the rest goes on without grounds.
+        const how = { whole, resumed, grounds: resumed ? undefined : grounds }
         turn = this.#runOnce(work, how, conflicts > 0)
         while (turn.blockedBy !== undefined) {
           await this.#gate.turn(turn.blockedBy)
@@ -256,25 +259,22 @@ export class State {
    */
   #runOnce<T>(work: (tx: WriteTx) => T, how: RunOptions, holdAll: boolean, turnOf?: string): Turn<T> {
     try {
-      const run = this.#run(work, how)
-      if (run.planned === undefined) return { ...run, release: undefined }
-      const blockedBy = this.#gate.blockedBy(run.planned.keys, turnOf)
-      if (blockedBy !== undefined) return { ...run, release: undefined, blockedBy }
+      const { outcome, planned } = this.#run(work, how)
+      const blockedBy = planned && this.#gate.blockedBy(planned.keys, turnOf)
+      if (planned === undefined || blockedBy !== undefined) return { outcome, planned, release: undefined, blockedBy }
       // After a conflict also keys that it only relies on: else other writers could keep it from ever succeeding.
-      const held = holdAll ? run.planned.keys : run.planned.exclusive
+      const held = holdAll ? planned.keys : planned.exclusive
       this.#gate.hold(held)
-      return { ...run, release: () => this.#gate.release(held) }
+      return { outcome, planned, release: () => this.#gate.release(held), blockedBy }
     } finally {
       if (turnOf !== undefined) this.#gate.passOn(turnOf)
     }
   }
 
-  #run<T>(work: (tx: WriteTx) => T, how: RunOptions): Run<T> {
+  #run<T>(work: (tx: WriteTx) => T, { whole, resumed, grounds }: RunOptions): Run<T> {
     const plan = this.#plan
-    // The first round was allowed; the rest goes on without grounds.
-    const grounds = how.resumed ? undefined : how.grounds
     if (grounds?.fired) throw stateError('STATE_GROUNDS_CHANGED', {})
-    plan.begin(this.#follower.tables, this.#follower.revision + 1, { ...how, grounds: grounds?.records })
+    plan.begin(this.#follower.tables, this.#follower.revision + 1, { whole, resumed, grounds: grounds?.records })
     let outcome: { readonly value: T } | undefined
     this.#trying = true
     try {

@@ -105,8 +105,8 @@ export class Table<T extends object> {
   readonly #lastChange: NonNullable<TableOptions<T>['lastChange']>
   readonly #rows = new Map<string, Row<T>>()
   readonly #sorted = new SortedRows<Row<T>>()
-  /** What a write tries out and no list shows yet; undefined: deleted. */
-  readonly #tried = new Map<string, Row<T> | undefined>()
+  /** What a write tries out and no list shows yet, while there is such. A key without a row is deleted. */
+  #tried: Map<string, Row<T> | undefined> | undefined
   readonly #indexes: readonly Index<T>[]
   readonly #lists = new Map<string, List<T>>()
   #index = 0
@@ -132,7 +132,7 @@ export class Table<T extends object> {
   }
 
   get(key: string): Row<T> | undefined {
-    return this.#tried.has(key) ? this.#tried.get(key) : this.#rows.get(key)
+    return this.#tried?.has(key) ? this.#tried.get(key) : this.#rows.get(key)
   }
 
   get rows(): SortedRows<Row<T>> {
@@ -186,19 +186,24 @@ export class Table<T extends object> {
   /**
    * Shows a row, or that there is none, until it is taken back.
    *
-   * @param undo - gets what takes it back, to be called in reverse order
+   * @param undo - gets what takes it back; all of it is to be called at once, in reverse order
    */
   tryOut(key: string, row: Row<T> | undefined, undo: (() => void)[]): void {
+    if (this.#tried === undefined) {
+      this.#tried = new Map()
+      this.#undo = undo
+      undo.push(() => {
+        this.#tried = undefined
+      })
+    }
     this.#tried.set(key, row)
-    this.#undo = undo
-    undo.push(() => void this.#tried.delete(key))
   }
 
   /** Brings what is tried out into the lists. */
   listTried(): void {
-    if (this.#tried.size === 0) return
-    const tried = [...this.#tried]
-    this.#tried.clear()
+    const tried = this.#tried
+    if (tried === undefined) return
+    this.#tried = undefined
     for (const [key, row] of tried) {
       const old = this.set(key, row)
       this.#undo.push(() => this.set(key, old))

@@ -85,7 +85,8 @@ export class Watches {
   take(touched: Iterable<string>): ReadonlySet<StateWatch> {
     const taken = new Set<StateWatch>()
     for (const id of touched) {
-      for (const watch of this.#waiting.get(id) ?? []) taken.add(watch)
+      const waiting = this.#waiting.get(id)
+      if (waiting) for (const watch of waiting) taken.add(watch)
     }
     for (const watch of taken) this.disarm(watch)
     return taken
