@@ -307,15 +307,16 @@ export class HttpServer {
     const pretty = isSet(query, 'pretty')
     const { acl } = this.#options
     const own = acl === undefined ? '' : tokenOf(query, exchange)
-    const who = { token: own || (acl?.defaultToken() ?? ''), bringsToken: own !== '' }
+    const token = own || (acl?.defaultToken() ?? '')
+    const bringsToken = own !== ''
     if (handler.kind === 'read') {
-      const plan = handler.plan({ rest, query, datacenter: datacenterOf(query), pretty, ...who })
+      const plan = handler.plan({ rest, query, datacenter: datacenterOf(query), pretty, token, bringsToken })
       const times = exchange.times ?? this.#timesOf(route, exchange.method)
-      const defaultToken = acl === undefined || own !== '' ? undefined : who.token
+      const defaultToken = acl === undefined || bringsToken ? undefined : token
       this.#serve({ plan, times, gzip: exchange.gzip, defaultToken }, exchange)
       return
     }
-    const asked = new Asked(exchange, { rest, query, pretty, ...who }, this.#allowLargeBody)
+    const asked = new Asked(exchange, { rest, query, pretty, token, bringsToken }, this.#allowLargeBody)
     if (handler.kind === 'call') this.#deliverLater((async () => handler.run(asked))(), exchange)
     else if (exchange instanceof Incoming) this.#stream(handler, asked, exchange)
   }

@@ -111,12 +111,12 @@ function putHandler(context: RouteContext): Handler {
   const { maxValueBytes } = context.endpoints
   return call(async (request) => {
     const { query } = request
-    const { operation, ...how } = query.size === 0 ? PLAIN_PUT : putParameters(query)
+    const { operation, Flags, ModifyIndex, Session } = query.size === 0 ? PLAIN_PUT : putParameters(query)
     const Key = keyOf(request)
     const Value = await request.body(maxValueBytes, (size) =>
       apiError('KV_BODY_TOO_LARGE', { size, limit: maxValueBytes }),
     )
-    return apply(context, request, operation, DirEntry.of({ Key, Value, ...how }))
+    return await apply(context, request, operation, DirEntry.of({ Key, Value, Flags, ModifyIndex, Session }))
   })
 }
 
