@@ -192,6 +192,68 @@ test('what waits for an answer is not read by whoever brings that, but after it'
   assert.equal((await client.next()).body, 'second')
 })
 
+/** Connections that have asked before, as the client and as the server sees them, of a server with a write under way. */
+async function besideWrite(context: TestContext) {
+  const reads = watchReads(context)
+  const served = await serve(context)
+  const connection = async () => {
+    const client = await opened(context, served.port)
+    assert.ok(reads.socket)
+    return { ...client, theirs: reads.socket }
+  }
+  const [busy, one, other] = [await connection(), await connection(), await connection()]
+  busy.socket.write(put('/wait/busy', 'x'))
+  return { ...served, one, other, busy: await served.next() }
+}
+
+/** Has bytes arrive in this very turn of the event loop. */
+const arrive = (socket: Socket, text: string) => socket.emit('data', Buffer.from(text))
+
+test('beside a write under way, further ones begin once all is read; reads and a write that is alone at once', async (context) => {
+  const { one, other, busy, waiting, next } = await besideWrite(context)
+  arrive(one.theirs, put('/wait/write', 'x'))
+  arrive(other.theirs, get('/wait/read'))
+  assert.deepEqual(
+    waiting.map(({ request }) => request.rest),
+    ['read'],
+  )
+  for (const { request, answer } of [await next(), await next(), busy]) answer(textAnswer(200, request.rest))
+  assert.deepEqual([(await one.next()).body, (await other.next()).body], ['write', 'read'])
+  arrive(one.theirs, put('/wait/alone', 'x'))
+  assert.equal(waiting.length, 1)
+  waiting[0]?.answer(textAnswer(200, ''))
+})
+
+test('what follows a write that waits for others comes after it, however it is cut', async (context) => {
+  const { one, busy } = await besideWrite(context)
+  const text = put('/echo', 'first') + put('/echo', 'second')
+  for (const piece of [text.slice(0, 20), text.slice(20, -3), text.slice(-3)]) arrive(one.theirs, piece)
+  assert.deepEqual([(await one.next()).body, (await one.next()).body], ['first', 'second'])
+  busy.answer(textAnswer(200, ''))
+})
+
+test('a write that waits for others is not lost to the end of its connection', async (context) => {
+  const { one, busy, waiting } = await besideWrite(context)
+  arrive(one.theirs, put('/wait/last', 'x'))
+  one.theirs.emit('end')
+  assert.equal(waiting[0]?.request.rest, 'last')
+  for (const { answer } of [busy, ...waiting]) answer(textAnswer(200, ''))
+})
+
+test('a server that ends answers a write that waits for others, and does not wait for one that is gone', async (context) => {
+  const { server, one, other, busy } = await besideWrite(context)
+  arrive(one.theirs, put('/echo', 'late'))
+  arrive(other.theirs, put('/wait/gone', 'x'))
+  other.theirs.destroy()
+  busy.answer(textAnswer(200, ''))
+  // The answer above is written now, so that nothing else is due.
+  await Promise.resolve()
+  const startedMs = systemClock.nowMs()
+  await server.close()
+  assert.equal((await one.next()).body, 'late')
+  assert.ok(systemClock.nowMs() - startedMs < 5_000)
+})
+
 test('who leaves before the answer aborts its request, by ending the connection or by breaking it', async (context) => {
   const { port, next } = await serve(context)
   for (const leave of [(socket: Socket) => socket.end(), (socket: Socket) => socket.resetAndDestroy()]) {

@@ -6,10 +6,10 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import { Server as NetServer, type Socket } from 'node:net'
 import { type Logger, messageOf, type Random, sleep, systemClock } from '#base'
 import { listenOn, listenOnSocket, type SocketFile } from '#net'
-import type { Due } from './direct.ts'
 import { type HttpsOptions, renewTls } from './port-tls.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 import type { OnAnswered } from './short-way.ts'
+import type { Due } from './turns.ts'
 
 /** Most connections that wait to be taken, as when thousands of clients come back at once. */
 const BACKLOG = 1024

@@ -8,12 +8,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Random } from '#base'
-import { DirectExchange, type DirectOptions, type Due, Turns } from './direct.ts'
+import { DirectExchange, type DirectOptions } from './direct.ts'
 import { type KnownRequest, KnownRequests, knownText } from './known-requests.ts'
+import { type Due, Gathering, Turns } from './turns.ts'
 import { readWhole } from './whole-request.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
+/** And of POST. */
+const FIRST_OF_PUT = 0x50
 
 export interface ShortWayOptions extends DirectOptions {
   readonly random: Random
@@ -31,6 +34,7 @@ export type OnAnswered = (last: KnownRequest | undefined) => void
 export class ShortWay {
   readonly #options: ShortWayOptions
   readonly #requests = new KnownRequests()
+  readonly #gathering = new Gathering()
   /** The connection whose bytes node:http reads at this moment. */
   #read: Connection | undefined
   /** The share of the connections from before that are to come back, so that others get them. */
@@ -54,7 +58,7 @@ export class ShortWay {
     if (toParser === undefined || others.length > 0) return
     const connection = new Connection(this.#spread.time, onAnswered)
     socket.removeListener('data', toParser as (chunk: Buffer) => void)
-    const turns = new Turns(socket, this.due, (chunk) => {
+    const read = (chunk: Buffer) => {
       // node:http frees its parser with a connection that it ends, and knows nothing of bytes that wait here.
       if (socket.destroyed) return
       const bytes = connection.isAtStart ? knownText(chunk) : ''
@@ -82,7 +86,9 @@ export class ShortWay {
       if (bytes !== '' && connection.answered !== undefined && connection.tookOne) {
         this.#requests.keep(bytes, connection.answered)
       }
-    })
+    }
+    const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT && connection.isFree
+    const turns: Turns = new Turns(socket, { due: this.due, gathering: this.#gathering, read, beginsWrite })
     timeIdleOnly(socket, () => turns.isDue || (onAnswered !== undefined && connection.isFree))
   }
 
