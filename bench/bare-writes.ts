@@ -11,6 +11,9 @@ interface Write {
   readonly response: ServerResponse
 }
 
+/** Connections are idle while other servers are asked. */
+const KEPT_MS = 120_000
+
 const [, , file = ''] = process.argv
 const database = new DatabaseSync(file)
 database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA locking_mode = EXCLUSIVE')
@@ -40,7 +43,7 @@ function take(request: IncomingMessage, response: ServerResponse): void {
   })
 }
 
-const server = createServer(take).listen(0, '127.0.0.1', () => {
+const server = createServer({ keepAliveTimeout: KEPT_MS }, take).listen(0, '127.0.0.1', () => {
   const address = server.address()
   if (typeof address === 'object') process.send?.(address?.port)
 })

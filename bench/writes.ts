@@ -15,7 +15,7 @@ import { ask, freePort, ServerProcess } from '../test/e2e-agent/server-process.t
 import { eventually } from '../test/support/eventually.ts'
 import { Programs } from '../test/support/programs.ts'
 import { median } from './child.ts'
-import { load, openFor, putOf, type Question, requestBytes } from './http-load.ts'
+import { type Connection, load, openFor, putOf, type Question, requestBytes } from './http-load.ts'
 import { cpuUsOf } from './process-use.ts'
 import { type BenchResult, benchResult, type Goal } from './result.ts'
 
@@ -23,8 +23,9 @@ const CONNECTIONS = 64
 const SERVICES = 200
 /** By then a server's code is compiled, however long it takes on a busy machine. */
 const WARM_WRITES = 20_000
-const RUN_MS = 2_000
-const ROUNDS = 3
+/** Many short rounds, so that all servers get the same moods of a machine that is shared. */
+const RUN_MS = 500
+const ROUNDS = 15
 
 /** A server that is asked. */
 interface Asked {
@@ -119,27 +120,34 @@ async function startConsul(program: string, directory: string): Promise<Asked> {
   return { pid: consul.pid, port, stop }
 }
 
-/** Puts load on one server, on connections of its own: servers close those that have nothing to do while others are asked. */
-async function loaded({ pid, port }: Asked, questions: readonly Question[]): Promise<Figures & { count: number }> {
-  const connections = await openFor(port, questions)
+async function loaded(pid: number, connections: readonly Connection[]): Promise<Figures> {
   const [before, begin] = [cpuUsOf(pid), performance.now()]
   const count = await load(connections, RUN_MS)
-  const perSecond = (count * 1_000) / (performance.now() - begin)
-  const cpuUs = (cpuUsOf(pid) - before) / count
+  return { perSecond: (count * 1_000) / (performance.now() - begin), cpuUs: (cpuUsOf(pid) - before) / count }
+}
+
+/** On connections of its own: servers close those that have nothing to do while others warm up. */
+async function warm(port: number, questions: readonly Question[]): Promise<void> {
+  const connections = await openFor(port, questions)
+  for (let count = 0; count < WARM_WRITES; ) count += await load(connections, RUN_MS)
   for (const connection of connections) connection.close()
-  return { count, cpuUs, perSecond }
 }
 
 /** Loads all servers in turn with one kind of write. @returns the medians of each */
 async function measured(write: Write, servers: readonly Asked[]): Promise<readonly Figures[]> {
-  const all = servers.map((server) => {
-    const questions = Array.from({ length: CONNECTIONS }, (_, writer) => write.of(writer))
-    return { run: () => loaded(server, questions), rounds: [] as Figures[] }
-  })
-  for (const { run } of all) for (let count = 0; count < WARM_WRITES; ) count += (await run()).count
+  const all = servers.map(({ pid, port }) => ({
+    pid,
+    port,
+    questions: Array.from({ length: CONNECTIONS }, (_, writer) => write.of(writer)),
+    connections: [] as Connection[],
+    rounds: [] as Figures[],
+  }))
+  for (const { port, questions } of all) await warm(port, questions)
+  for (const each of all) each.connections = await openFor(each.port, each.questions)
   for (let round = 0; round < ROUNDS; round++) {
-    for (const { run, rounds } of all) rounds.push(await run())
+    for (const { pid, connections, rounds } of all) rounds.push(await loaded(pid, connections))
   }
+  for (const connection of all.flatMap(({ connections }) => connections)) connection.close()
   return all.map(({ rounds }) => ({
     cpuUs: median(rounds.map(({ cpuUs }) => cpuUs)),
     perSecond: median(rounds.map(({ perSecond }) => perSecond)),
