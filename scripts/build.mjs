@@ -63,7 +63,11 @@ export async function buildRelease(out = join(root, 'dist')) {
     platform: 'node',
     // Modules here only define things, so a program has those alone that it uses, however a folder's index.ts lists more.
     checks: { ineffectiveChunkOptimization: false },
-    transform: { define: { 'import.meta.main': 'require.main === module' } },
+    transform: {
+      define: { 'import.meta.main': 'require.main === module' },
+      // The global one is a getter, which is called at each use.
+      inject: { Buffer: ['node:buffer', 'Buffer'] },
+    },
     treeshake: { moduleSideEffects: [{ test: /\/src\//, sideEffects: false }] },
     plugins: [
       { name: 'own files', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } },
