@@ -32,7 +32,7 @@ import type {
   ReadOperation,
   RoutedArgs,
 } from './operation.ts'
-import { timed } from './operation-times.ts'
+import { noteTime } from './operation-times.ts'
 import { allOperations } from './operations.ts'
 import { PrimaryWord } from './primary-word.ts'
 import { askerOf } from './question-key.ts'
@@ -255,7 +255,7 @@ export class Endpoints {
     }
     const askLeader = leaderCall(operation, this.#options.ports.servers, options)
     if (askLeader) return decode(operation.reply, await askLeader(encode(operation.args, args)))
-    return this.#run(operation, args, options)
+    return await this.#run(operation, args, options)
   }
 
   async #handleRead<A extends ReadArgs, R extends QueryMeta>(
@@ -299,14 +299,15 @@ export class Endpoints {
         rights = await this.#latest(rightsNow)
         operation.authorize?.(args, rights, this.#facts)
       }
+      const startedMs = this.#options.clock.nowMs()
       try {
-        return await timed(operation.name, this.#options, () =>
-          operation.run(this.#callContext(options, rights, rightsNow, isAskedAnew), args),
-        )
+        return await operation.run(this.#callContext(options, rights, rightsNow, isAskedAnew), args)
       } catch (error) {
         // Nothing was written, and by now the tables hold all that was answered before the call: it is repeated with the rights
         // of now. Should these change as well, it goes on, or a policy that is changed all the time would hold it up for ever.
         if (isAskedAnew || !stateError.is(error, 'STATE_GROUNDS_CHANGED')) throw error
+      } finally {
+        noteTime(operation.name, startedMs, this.#options)
       }
     }
   }

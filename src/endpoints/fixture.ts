@@ -37,6 +37,7 @@ export interface Datacenter {
   readonly name: string
   readonly endpoints: Endpoints
   readonly state: State
+  readonly metrics: Metrics
   /** What this datacenter sent to others. */
   readonly sent: ForwardRequest[]
   /** Events that were fired here. */
@@ -164,7 +165,7 @@ export async function federation(names: readonly string[], options: FederationOp
       ...(options.operations && { operations: options.operations }),
       ...(options.minSessionTtlMs && { minSessionTtlMs: options.minSessionTtlMs }),
     })
-    members.set(name, { name, endpoints, state, sent, events })
+    members.set(name, { name, endpoints, state, metrics, sent, events })
   }
   return {
     silent,

@@ -3,11 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Metrics, silentLogger, systemClock } from '#base'
 import { DirEntry } from '#codec'
-import { State } from '#state'
-import { openMemory } from '#store'
-import { METRIC_OF, timed } from './operation-times.ts'
+import { federation } from './fixture.ts'
+import { kvs } from './index.ts'
+import { METRIC_OF } from './operation-times.ts'
 import { allOperations } from './operations.ts'
 
 test('METRIC_OF names operations that there are', () => {
@@ -19,20 +18,17 @@ test('METRIC_OF names operations that there are', () => {
 })
 
 test('a write is counted and timed, also one that fails', async (t) => {
-  const metrics = new Metrics()
-  const dependencies = { clock: systemClock, metrics }
-  const engine = await openMemory()
-  const state = await State.open({ ...dependencies, engine, log: silentLogger, datacenter: 'dc1' })
-  t.after(async () => {
-    await state.close()
-    await engine.close()
-  })
-  await timed('KVS.Apply', dependencies, () => state.write((tx) => tx.putKv(DirEntry.of({ Key: 'a' }))))
-  await assert.rejects(
-    timed('KVS.Apply', dependencies, () => Promise.reject(new Error('refused'))),
-    /refused/,
-  )
-  const counts = ['consul.kvs.apply', 'consul.raft.commitTime'].map((name) => metrics.samplesOf(name)?.count)
-  assert.deepEqual(counts, [2, 1])
-  assert.equal(metrics.counters.get('consul.raft.apply')?.sum, 1)
+  const all = await federation(['dc1'])
+  t.after(() => all.close())
+  const { endpoints, metrics } = all.of('dc1')
+  const counts = () => [
+    metrics.samplesOf('consul.kvs.apply')?.count,
+    metrics.samplesOf('consul.raft.commitTime')?.count,
+    metrics.counters.get('consul.raft.apply')?.sum,
+  ]
+  const set = (Key: string) => endpoints.call(kvs.apply, kvs.apply.args.of({ Op: 'set', DirEnt: DirEntry.of({ Key }) }))
+  await set('a')
+  assert.deepEqual(counts(), [1, 1, 1])
+  await assert.rejects(set(''), /Must provide key/)
+  assert.deepEqual(counts(), [2, 1, 1])
 })

@@ -36,18 +36,12 @@ export const METRIC_OF: Readonly<Record<string, string>> = {
   'Txn.Read': 'consul.txn.read',
 }
 
-/** Runs an operation, and notes how long it took, whether it succeeded or not. @param name - of the operation */
-export async function timed<T>(
+/** Notes how long an operation has taken, whether it succeeded or not. @param name - of the operation */
+export function noteTime(
   name: string,
+  startedMs: number,
   { clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics },
-  run: () => Promise<T>,
-): Promise<T> {
+): void {
   const metric = METRIC_OF[name]
-  if (metric === undefined) return run()
-  const startedMs = clock.nowMs()
-  try {
-    return await run()
-  } finally {
-    metrics.sample(metric, clock.nowMs() - startedMs)
-  }
+  if (metric !== undefined) metrics.sample(metric, clock.nowMs() - startedMs)
 }

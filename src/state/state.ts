@@ -6,7 +6,7 @@
  */
 
 import type { Clock, Logger, Metrics } from '#base'
-import { type Content, type Engine, storeError, type Transaction } from '#store'
+import { type CommitResult, type Content, type Engine, storeError } from '#store'
 import { stateError } from './errors.ts'
 import { Follower } from './follower.ts'
 import { SCHEMA } from './index-base.ts'
@@ -290,31 +290,28 @@ export class State {
 
   /** @returns the revision, undefined on a conflict; then everything that led to it is applied here */
   async #commit({ transaction }: PlannedTransaction): Promise<number | undefined> {
-    const revision = await this.#handIn(transaction)
-    if (revision !== undefined) {
-      await this.#follower.applied(revision)
-      return revision
+    const startedMs = this.#clock.nowMs()
+    let result: CommitResult | undefined
+    try {
+      result = await this.#engine.commit(transaction)
+      this.#outages.worked()
+      // Named as in Consul, for its dashboards.
+      this.#metrics.sample('consul.raft.commitTime', this.#clock.nowMs() - startedMs)
+    } catch (error) {
+      // A restore in between is a conflict like any other: the work runs again, on what was restored.
+      if (!storeError.is(error, 'STORE_REPLACED')) {
+        this.#outages.failed(error)
+        throw error
+      }
+    }
+    if (result?.ok) {
+      this.#metrics.count('consul.raft.apply')
+      if (result.revision > this.#follower.revision) await this.#follower.applied(result.revision)
+      return result.revision
     }
     this.#metrics.count('hanse.state.conflict')
     await this.#follower.applied(await this.#engine.barrier())
     return undefined
-  }
-
-  /** A restore in between is a conflict like any other: the work runs again, on what was restored. */
-  async #handIn(transaction: Transaction): Promise<number | undefined> {
-    const startedMs = this.#clock.nowMs()
-    try {
-      const result = await this.#engine.commit(transaction)
-      this.#outages.worked()
-      // Named as in Consul, for its dashboards.
-      this.#metrics.sample('consul.raft.commitTime', this.#clock.nowMs() - startedMs)
-      if (result.ok) this.#metrics.count('consul.raft.apply')
-      return result.ok ? result.revision : undefined
-    } catch (error) {
-      if (storeError.is(error, 'STORE_REPLACED')) return undefined
-      this.#outages.failed(error)
-      throw error
-    }
   }
 
   /** Waits until everything that any server answered before this call is applied here; resolves to the index. */

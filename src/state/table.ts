@@ -297,18 +297,14 @@ export class Table<T extends object> {
     }
   }
 
-  /** Names of the slots that keep the index of what a row departs from, when `next` takes its place or nothing does. */
-  tombstones(old: Row<T>, next: { readonly value: T; readonly key: string } | undefined): Set<string> {
-    const slots = new Set<string>()
-    if (!next) {
-      slots.add(this.name)
-      for (const slot of this.#recordSlots(old.key)) slots.add(slot)
-    }
+  /** Names of the slots that keep the index of what a row departs from, when `next` takes its place or nothing does. One may come twice. */
+  tombstones(old: Row<T>, next: { readonly value: T; readonly key: string } | undefined): readonly string[] {
+    const slots = next ? [] : [this.name, ...this.#recordSlots(old.key)]
     for (const { name, declaration } of this.#indexes) {
       const left = declaration.of(old.value, old.key)
       if (left.length === 0) continue
       const stay = next ? declaration.of(next.value, next.key) : []
-      for (const value of left) if (!stay.includes(value)) slots.add(this.#bucketSlot(name, value))
+      for (const value of left) if (!stay.includes(value)) slots.push(this.#bucketSlot(name, value))
     }
     return slots
   }

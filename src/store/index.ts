@@ -4,6 +4,7 @@
 export {
   type Change,
   type ChangeBatch,
+  type CommitResult,
   type Content,
   type Engine,
   type Lease,

@@ -202,8 +202,9 @@ class SqliteEngine implements Engine {
       return { ok: false, conflicts: conflicts.map(({ key }) => key) }
     }
     const changes: Change[] = []
-    for (const [position, { key, value, record }] of writes.entries()) {
-      const made = outcomes[at + 1 + position] ?? 0
+    let position = at
+    for (const { key, value, record } of writes) {
+      const made = outcomes[++position] ?? 0
       if (made === 0) continue
       changes.push({ key, value, record, createRevision: made === DELETED ? 0 : made, modRevision: revision })
     }

@@ -9,17 +9,17 @@ import type { Route } from './route.ts'
 const ENTERPRISE = [
   { parameter: 'ns', header: 'X-Consul-Namespace', feature: 'Namespaces' },
   { parameter: 'partition', header: 'X-Consul-Partition', feature: 'Partitions' },
-] as const
+].map((each) => ({ ...each, asRead: each.header.toLowerCase() }))
 
 /** @throws HanseError ENTERPRISE_PARAMETER */
 export function refuseEnterprise(route: Route, query: URLSearchParams, exchange: Exchange): void {
   if (route.refuses === 'nothing') return
-  for (const { parameter, header, feature } of ENTERPRISE) {
+  for (const { parameter, header, asRead, feature } of ENTERPRISE) {
     if (route.refuses === 'partition' && parameter === 'ns') continue
     if (query.size > 0 && query.get(parameter)) {
       throw apiError('ENTERPRISE_PARAMETER', { where: 'query parameter', name: parameter, feature })
     }
-    if (exchange.header(header.toLowerCase())) {
+    if (exchange.header(asRead)) {
       throw apiError('ENTERPRISE_PARAMETER', { where: 'header', name: header, feature })
     }
   }

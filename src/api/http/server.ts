@@ -32,7 +32,7 @@ import type { HttpsOptions } from './port-tls.ts'
 import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
 import { datacenterOf, isSet, tokenOf } from './request.ts'
 import { RequestTimes } from './request-times.ts'
-import { allowOf, type Route, type RouteMatch, RouteTable, type StreamHandler } from './route.ts'
+import { allowOf, type CallHandler, type Route, type RouteMatch, RouteTable, type StreamHandler } from './route.ts'
 import { ShortWay } from './short-way.ts'
 import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 
@@ -317,7 +317,7 @@ export class HttpServer {
       return
     }
     const asked = new Asked(exchange, { rest, query, pretty, token, bringsToken }, this.#allowLargeBody)
-    if (handler.kind === 'call') this.#deliverLater((async () => handler.run(asked))(), exchange)
+    if (handler.kind === 'call') this.#deliverLater(answerOf(handler, asked), exchange)
     else if (exchange instanceof Incoming) this.#stream(handler, asked, exchange)
   }
 
@@ -331,7 +331,8 @@ export class HttpServer {
   }
 
   /** The answer to a method that has no handler. @throws HanseError ENDPOINT_BLOCKED, WRITE_REFUSED */
-  #refusal(route: Route, path: string, { method, remoteAddress }: Exchange): Answer | undefined {
+  #refusal(route: Route, path: string, exchange: Exchange): Answer | undefined {
+    const { method } = exchange
     if (this.#options.blockEndpoints?.some((prefix) => path.startsWith(prefix))) {
       throw apiError('ENDPOINT_BLOCKED', {})
     }
@@ -339,7 +340,7 @@ export class HttpServer {
       !READ_METHODS.has(method) &&
       this.#writers !== undefined &&
       // Who comes by a Unix socket is in no network.
-      !this.#writers(remoteAddress)
+      !this.#writers(exchange.remoteAddress)
     ) {
       throw apiError('WRITE_REFUSED', {})
     }
@@ -380,6 +381,15 @@ export class HttpServer {
       byMethod.set(method, times)
     }
     return times
+  }
+}
+
+/** Never there at once: an answer to a request that node:http is still reading would end its connection. */
+function answerOf(handler: CallHandler, asked: Asked): Promise<Answer> {
+  try {
+    return Promise.resolve(handler.run(asked))
+  } catch (thrown) {
+    return Promise.reject(thrown)
   }
 }
 

@@ -4,7 +4,7 @@
 import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { jsonAnswer } from '../http/answer.ts'
+import { type Answer, jsonAnswer } from '../http/answer.ts'
 import { asJson, asJsonList, type Presented, type ReadTraits } from '../http/read-plan.ts'
 import { type ApiRequest, isSet, uintParameter } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -116,7 +116,8 @@ function putHandler(context: RouteContext): Handler {
     const Value = await request.body(maxValueBytes, (size) =>
       apiError('KV_BODY_TOO_LARGE', { size, limit: maxValueBytes }),
     )
-    return await apply(context, request, operation, DirEntry.of({ Key, Value, Flags, ModifyIndex, Session }))
+    const entry = DirEntry.of({ Key, Value, Flags, ModifyIndex, Session })
+    return answerOf(request, operation, await apply(context, request, operation, entry))
   })
 }
 
@@ -149,22 +150,26 @@ function casOf(query: URLSearchParams): number {
 }
 
 function deleteHandler(context: RouteContext): Handler {
-  return call((request) => {
+  return call(async (request) => {
     const { query } = request
     refuseConflict(query, ['cas', 'recurse'])
     const recurse = isSet(query, 'recurse')
     const operation = recurse ? 'delete-tree' : query.has('cas') ? 'delete-cas' : 'delete'
     const Key = recurse ? request.rest : keyOf(request)
-    return apply(context, request, operation, DirEntry.of({ Key, ModifyIndex: casOf(query) }))
+    const entry = DirEntry.of({ Key, ModifyIndex: casOf(query) })
+    return answerOf(request, operation, await apply(context, request, operation, entry))
   })
+}
+
+/** @returns whether the operation's condition was met */
+function apply(context: RouteContext, request: ApiRequest, Op: string, DirEnt: DirEntry): Promise<boolean> {
+  return context.endpoints.call(kvs.apply, KVSRequest.of({ Datacenter: request.datacenter, Op, DirEnt }), request)
 }
 
 /** Operations without a condition: they are done, whatever the reply says. */
 const UNCONDITIONAL: ReadonlySet<string> = new Set(['set', 'delete', 'delete-tree'])
 
-async function apply(context: RouteContext, request: ApiRequest, Op: string, DirEnt: DirEntry) {
-  const args = KVSRequest.of({ Datacenter: request.datacenter, Op, DirEnt })
-  const met = await context.endpoints.call(kvs.apply, args, request)
-  const done = UNCONDITIONAL.has(Op) || met
-  return request.pretty ? jsonAnswer(done, true) : done ? TRUE : FALSE
+function answerOf({ pretty }: ApiRequest, operation: string, met: boolean): Answer {
+  const done = UNCONDITIONAL.has(operation) || met
+  return pretty ? jsonAnswer(done, true) : done ? TRUE : FALSE
 }
