@@ -14,23 +14,29 @@ const [ZERO = 0, NINE = 0] = Buffer.from('09')
 /** What is asked: the same each time, or another thing each time. */
 export type Question = Buffer | (() => Buffer)
 
+const ended = () => new Error('the server has ended a connection that is still asked on')
+
 export class Connection {
   readonly #socket: Socket
   readonly #question: Question
   #received: Buffer = Buffer.alloc(0)
   #missing = -1
   #done: (() => void) | undefined
+  #fail: ((error: Error) => void) | undefined
 
   constructor(socket: Socket, question: Question) {
     this.#socket = socket
     this.#question = question
     socket.on('data', (chunk) => this.#read(chunk))
+    socket.once('end', () => this.#fail?.(ended()))
   }
 
-  /** Sends the request; resolves when its answer is complete. */
+  /** Sends the request; resolves when its answer is complete, and rejects when the server ends the connection before. */
   ask(): Promise<void> {
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
+      if (this.#socket.readableEnded) throw ended()
       this.#done = resolve
+      this.#fail = reject
       this.#socket.write(typeof this.#question === 'function' ? this.#question() : this.#question)
     })
   }

@@ -15,7 +15,7 @@ import { ask, freePort, ServerProcess } from '../test/e2e-agent/server-process.t
 import { eventually } from '../test/support/eventually.ts'
 import { Programs } from '../test/support/programs.ts'
 import { median } from './child.ts'
-import { type Connection, load, openFor, putOf, type Question, requestBytes } from './http-load.ts'
+import { load, openFor, putOf, type Question, requestBytes } from './http-load.ts'
 import { cpuUsOf } from './process-use.ts'
 import { type BenchResult, benchResult, type Goal } from './result.ts'
 
@@ -120,38 +120,44 @@ async function startConsul(program: string, directory: string): Promise<Asked> {
   return { pid: consul.pid, port, stop }
 }
 
-async function loaded(pid: number, connections: readonly Connection[]): Promise<Figures> {
-  const [before, begin] = [cpuUsOf(pid), performance.now()]
-  const count = await load(connections, RUN_MS)
-  return { perSecond: (count * 1_000) / (performance.now() - begin), cpuUs: (cpuUsOf(pid) - before) / count }
-}
-
-/** On connections of its own: servers close those that have nothing to do while others warm up. */
+/** On connections of its own: servers close those on which nothing is asked while others warm up. */
 async function warm(port: number, questions: readonly Question[]): Promise<void> {
   const connections = await openFor(port, questions)
   for (let count = 0; count < WARM_WRITES; ) count += await load(connections, RUN_MS)
   for (const connection of connections) connection.close()
 }
 
-/** Loads all servers in turn with one kind of write. @returns the medians of each */
-async function measured(write: Write, servers: readonly Asked[]): Promise<readonly Figures[]> {
-  const all = servers.map(({ pid, port }) => ({
-    pid,
-    port,
-    questions: Array.from({ length: CONNECTIONS }, (_, writer) => write.of(writer)),
-    connections: [] as Connection[],
-    rounds: [] as Figures[],
-  }))
-  for (const { port, questions } of all) await warm(port, questions)
-  for (const each of all) each.connections = await openFor(each.port, each.questions)
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const { pid, connections, rounds } of all) rounds.push(await loaded(pid, connections))
+/** A server from its first round on. All CPU counts that it takes until the last, also what it puts off while others are asked. */
+async function begin({ pid, port }: Asked, questions: readonly Question[]) {
+  const connections = await openFor(port, questions)
+  const beforeUs = cpuUsOf(pid)
+  const rates: number[] = []
+  let answers = 0
+  return {
+    async round(): Promise<void> {
+      const startedMs = performance.now()
+      const count = await load(connections, RUN_MS)
+      rates.push((count * 1_000) / (performance.now() - startedMs))
+      answers += count
+    },
+    end(): Figures {
+      const cpuUs = (cpuUsOf(pid) - beforeUs) / answers
+      for (const connection of connections) connection.close()
+      return { cpuUs, perSecond: median(rates) }
+    },
   }
-  for (const connection of all.flatMap(({ connections }) => connections)) connection.close()
-  return all.map(({ rounds }) => ({
-    cpuUs: median(rounds.map(({ cpuUs }) => cpuUs)),
-    perSecond: median(rounds.map(({ perSecond }) => perSecond)),
+}
+
+/** Loads all servers in turn with one kind of write. */
+async function measured(write: Write, servers: readonly Asked[]): Promise<readonly Figures[]> {
+  const all = servers.map((server) => ({
+    server,
+    questions: Array.from({ length: CONNECTIONS }, (_, writer) => write.of(writer)),
   }))
+  for (const { server, questions } of all) await warm(server.port, questions)
+  const begun = await Promise.all(all.map(({ server, questions }) => begin(server, questions)))
+  for (let round = 0; round < ROUNDS; round++) for (const each of begun) await each.round()
+  return begun.map((each) => each.end())
 }
 
 function results({ name, goal }: Write, [ours, bare, consul]: readonly Figures[]): readonly BenchResult[] {
