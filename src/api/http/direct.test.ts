@@ -6,8 +6,11 @@ import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect, createServer, Socket } from 'node:net'
+import { text as allOf } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
+import { connect as connectTls } from 'node:tls'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { createCertificate, createCertificateAuthority } from '#codec'
 import { apiError } from '../errors.ts'
 import { type Answer, jsonAnswer, textAnswer } from './answer.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
@@ -232,12 +235,26 @@ test('what follows a write that waits for others comes after it, however it is c
   busy.answer(textAnswer(200, ''))
 })
 
-test('a write that waits for others is not lost to the end of its connection', async (context) => {
-  const { one, busy, waiting } = await besideWrite(context)
-  arrive(one.theirs, put('/wait/last', 'x'))
-  one.theirs.emit('end')
-  assert.equal(waiting[0]?.request.rest, 'last')
-  for (const { answer } of [busy, ...waiting]) answer(textAnswer(200, ''))
+test('a write that waits for others is answered though the end of TLS comes with it', async (context) => {
+  const { server, busy } = await besideWrite(context)
+  const ca = createCertificateAuthority()
+  const issued = createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: [] })
+  const tls = { cert: issued.certPem, key: issued.keyPem, requestCert: false, rejectUnauthorized: false }
+  const { port } = await server.listen({ host: '127.0.0.1', port: 0, tls })
+  const socket = connectTls({ host: '127.0.0.1', port, servername: 'localhost', ca: ca.certPem })
+  socket.write(put('/echo', 'first'))
+  await once(socket, 'data')
+  socket.end(put('/echo', 'last'))
+  assert.match(await allOf(socket), /\r\n\r\nlast$/)
+  busy.answer(textAnswer(200, ''))
+})
+
+test('a connection whose write waits for others is not idle', async (context) => {
+  const { one, busy } = await besideWrite(context)
+  arrive(one.theirs, put('/echo', 'in time'))
+  one.theirs.emit('timeout')
+  assert.equal((await one.next()).body, 'in time')
+  busy.answer(textAnswer(200, ''))
 })
 
 test('a server that ends answers a write that waits for others, and does not wait for one that is gone', async (context) => {

@@ -8,12 +8,22 @@ const ends = new WeakMap<Socket, HeldEnd>()
 
 /** Keeps the end of the client from node:http until `work` is over, and what is made of it at once is written. */
 export function holdEnd(socket: Socket, work: Promise<unknown>): void {
-  const end = ends.get(socket) ?? new HeldEnd(socket)
-  ends.set(socket, end)
-  end.holdFor(work)
+  const end = endOf(socket)
+  const release = () => void setImmediate(() => end.release())
+  end.hold()
+  work.then(release, release)
 }
 
-class HeldEnd {
+export function endOf(socket: Socket): HeldEnd {
+  const known = ends.get(socket)
+  if (known !== undefined) return known
+  const end = new HeldEnd(socket)
+  ends.set(socket, end)
+  return end
+}
+
+/** The end of a client, which node:http hears of once each `hold()` has had its `release()`. */
+export class HeldEnd {
   readonly #socket: Socket
   readonly #listeners: (() => void)[]
   #holds = 0
@@ -26,15 +36,13 @@ class HeldEnd {
     socket.allowHalfOpen = true
   }
 
-  holdFor(work: Promise<unknown>): void {
-    const release = () => {
-      setImmediate(() => {
-        this.#holds--
-        this.#pass()
-      })
-    }
+  hold(): void {
     this.#holds++
-    work.then(release, release)
+  }
+
+  release(): void {
+    this.#holds--
+    this.#pass()
   }
 
   #pass(): void {

@@ -7,6 +7,7 @@
  */
 import type { Socket } from 'node:net'
 import type { DirectExchange } from './direct.ts'
+import { endOf } from './held-end.ts'
 
 /** No more is taken from a connection that has sent so much before its answer. */
 const MAX_HELD_BYTES = 64 * 1024
@@ -66,14 +67,10 @@ export class Turns {
     socket.on('data', (chunk: Buffer) => {
       if (this.#current !== undefined || this.#isPutOff) this.#hold(chunk)
       else if (due.writes > 0 && beginsWrite(chunk)) {
-        this.#isPutOff = true
-        this.#count(true, 1)
-        this.#hold(chunk)
+        this.#putOff(chunk)
         gathering.add(goOn)
       } else read(chunk)
     })
-    // With TLS or a Unix socket the end may come in the same turn, and node:http closes the connection then.
-    socket.prependListener('end', goOn)
     socket.once('close', () => this.#close())
   }
 
@@ -121,10 +118,21 @@ export class Turns {
     if (this.#heldBytes >= MAX_HELD_BYTES) this.#socket.pause()
   }
 
+  #putOff(chunk: Buffer): void {
+    this.#isPutOff = true
+    this.#count(true, 1)
+    this.#hold(chunk)
+    // With TLS or a Unix socket the client's end may come in the same turn.
+    endOf(this.#socket).hold()
+  }
+
   #readPutOff(): void {
-    if (!this.#isPutOff) return
     this.#isPutOff = false
     this.#count(true, -1)
+    const end = endOf(this.#socket)
+    // An answer that needs no store is written before that.
+    if (this.#socket.readableEnded) setImmediate(() => end.release())
+    else end.release()
     this.#readHeld()
   }
 
