@@ -52,6 +52,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
       }),
   )
   const echo = call(async (request) => textAnswer(200, (await request.body(1_000)).toString()))
+  const length = call(async (request) => textAnswer(200, `${(await request.body(100_000)).length}`))
   const fail = call(() => {
     throw apiError('BAD_PARAMETER', { text: 'no' })
   })
@@ -61,6 +62,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
   const routes: readonly Route[] = [
     { pattern: '/wait/', methods: { GET: wait, PUT: wait } },
     { pattern: '/echo', methods: { PUT: echo, POST: echo } },
+    { pattern: '/length', methods: { PUT: length } },
     { pattern: '/fail', methods: { PUT: fail } },
     { pattern: '/header/', methods: { GET: header } },
     { pattern: '/large', methods: { GET: call(() => jsonAnswer('x'.repeat(100_000), false)) } },
@@ -241,11 +243,14 @@ test('a write that waits for others is answered though the end of TLS comes with
   const issued = createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: [] })
   const tls = { cert: issued.certPem, key: issued.keyPem, requestCert: false, rejectUnauthorized: false }
   const { port } = await server.listen({ host: '127.0.0.1', port: 0, tls })
-  const socket = connectTls({ host: '127.0.0.1', port, servername: 'localhost', ca: ca.certPem })
-  socket.write(put('/echo', 'first'))
-  await once(socket, 'data')
-  socket.end(put('/echo', 'last'))
-  assert.match(await allOf(socket), /\r\n\r\nlast$/)
+  // The second is more than is taken from a connection that waits.
+  for (const body of ['last', 'x'.repeat(70_000)]) {
+    const socket = connectTls({ host: '127.0.0.1', port, servername: 'localhost', ca: ca.certPem })
+    socket.write(put('/echo', 'first'))
+    await once(socket, 'data')
+    socket.end(put('/length', body))
+    assert.equal((await allOf(socket)).split('\r\n\r\n')[1], `${body.length}`)
+  }
   busy.answer(textAnswer(200, ''))
 })
 

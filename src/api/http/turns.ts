@@ -130,8 +130,8 @@ export class Turns {
     this.#isPutOff = false
     this.#count(true, -1)
     const end = endOf(this.#socket)
-    // An answer that needs no store is written before that.
-    if (this.#socket.readableEnded) setImmediate(() => end.release())
+    // An answer that needs no store is written before the end, which has come, or may wait behind what was not taken.
+    if (this.#socket.readableEnded || this.#socket.isPaused()) setImmediate(() => end.release())
     else end.release()
     this.#readHeld()
   }
