@@ -117,7 +117,8 @@ async function stopLoad(child: ChildProcess): Promise<number> {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  const server = await ServerProcess.start()
+  // Further threads would take the load off the main one, and end the connections that they are to get.
+  const server = await ServerProcess.start({ performance: { reader_threads: 0 } })
   try {
     await fillServer(server.httpPort)
     const lanPort = await lanPortOf(server)
