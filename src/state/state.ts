@@ -306,6 +306,7 @@ export class State {
     }
     if (result?.ok) {
       this.#metrics.count('consul.raft.apply')
+      // With SQLite it is applied already, and even an await of nothing costs each write a step.
       if (result.revision > this.#follower.revision) await this.#follower.applied(result.revision)
       return result.revision
     }

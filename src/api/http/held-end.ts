@@ -23,7 +23,7 @@ export function endOf(socket: Socket): HeldEnd {
 }
 
 /** The end of a client, which node:http hears of once each `hold()` has had its `release()`. */
-export class HeldEnd {
+class HeldEnd {
   readonly #socket: Socket
   readonly #listeners: (() => void)[]
   #holds = 0

@@ -15,8 +15,7 @@ import { readWhole } from './whole-request.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
-/** And of POST. */
-const FIRST_OF_PUT = 0x50
+const FIRST_OF_PUT_AND_POST = 0x50
 
 export interface ShortWayOptions extends DirectOptions {
   readonly random: Random
@@ -87,7 +86,7 @@ export class ShortWay {
         this.#requests.keep(bytes, connection.answered)
       }
     }
-    const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT && connection.isFree
+    const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT_AND_POST && connection.isFree
     const turns: Turns = new Turns(socket, { due: this.due, gathering: this.#gathering, read, beginsWrite })
     timeIdleOnly(socket, () => turns.isDue || (onAnswered !== undefined && connection.isFree))
   }
