@@ -23,9 +23,8 @@ function* resolverProblems(entry: ServiceResolver): Generator<string> {
     if (key !== '*' && !isSubset(key)) yield `Bad Failover[${quoted(key)}]: not a valid subset subset`
     yield* failoverProblems(`Bad Failover[${quoted(key)}]`, failover[key]!, isSubset)
   }
-  for (const field of ['ConnectTimeout', 'RequestTimeout'] as const) {
-    if (entry[field] < 0) yield `Bad ${field} '${formatDuration(entry[field])}', must be >= 0`
-  }
+  // RequestTimeout has no such check: a negative one turns the timeout off.
+  if (entry.ConnectTimeout < 0) yield `Bad ConnectTimeout '${formatDuration(entry.ConnectTimeout)}', must be >= 0`
   if (entry.PrioritizeByLocality !== null) yield 'Setting PrioritizeByLocality requires Consul Enterprise'
   if (entry.LoadBalancer !== null) yield* balancerProblems(entry.LoadBalancer)
 }

@@ -1,7 +1,6 @@
 /**
  * service-router and service-splitter: which requests of a service go where.
  */
-import { formatDuration } from '#base'
 import type { RouteDestination, RouteHttpMatch, ServiceRouter, ServiceSplit, ServiceSplitter } from '#codec'
 import type { EntryKind } from './kind.ts'
 
@@ -73,9 +72,6 @@ function* destinationProblems(
 ): Generator<string> {
   if (destination.PrefixRewrite !== '' && (http === null || (http.PathExact === '' && http.PathPrefix === ''))) {
     yield `${route} cannot make use of PrefixRewrite without configuring either PathExact or PathPrefix`
-  }
-  for (const field of ['RequestTimeout', 'IdleTimeout'] as const) {
-    if (destination[field] < 0) yield `${route} ${field} '${formatDuration(destination[field])}' must be >= 0`
   }
   yield* onlyDefault(route, destination)
   for (const condition of destination.RetryOn ?? []) {
