@@ -26,13 +26,14 @@ import { ensurePackages } from './packages.mjs'
 
 import { capture, root } from './processes.mjs'
 
-/** Files that start on their own: the program, its threads and the service that `hanse up` shows. */
+/** Files that start on their own: the program, its threads, the service that `hanse up` shows, and the regex engine. */
 const ENTRIES = [
   'src/cli/main.ts',
   'src/gossip/thread.ts',
   'src/store/sqlite-thread.ts',
   'src/api/readers/reader-thread.ts',
   'src/local/demo-service.ts',
+  'src/codec/re2-engine.ts',
 ]
 /** The gRPC library loads this only to serve its statistics and reports of load. A server would keep its text in memory. */
 const UNUSED_PACKAGE = /\/node_modules\/@grpc\/proto-loader\//

@@ -27,8 +27,7 @@ export class FilterWork {
 
   /** @throws HanseError FILTER_TOO_COSTLY */
   take(steps: number): void {
-    this.#steps += steps
-    if (this.#steps > this.#limit) throw filterError('FILTER_TOO_COSTLY', { limit: this.#limit })
+    if (!this.tryTake(steps)) throw filterError('FILTER_TOO_COSTLY', { limit: this.#limit })
   }
 
   /** Counts a text before it is compared or searched. @throws HanseError FILTER_TOO_COSTLY */
@@ -36,8 +35,15 @@ export class FilterWork {
     this.take(1 + Math.floor(characters / CHARACTERS_PER_STEP))
   }
 
-  /** Whether there is room for one more state. */
-  addState(): boolean {
-    return ++this.#states <= MAX_FILTER_STATES
+  /** Counts the steps of compiling a pattern, and returns whether they are within the limit. */
+  tryTake(steps: number): boolean {
+    this.#steps += steps
+    return this.#steps <= this.#limit
+  }
+
+  /** Counts the states of a pattern, and returns whether they are within the limit. */
+  addStates(states: number): boolean {
+    this.#states += states
+    return this.#states <= MAX_FILTER_STATES
   }
 }

@@ -7,7 +7,7 @@ import { HanseError, seededRandom } from '#base'
 import { checkFilterSyntax, compileFilter, type FilterFields } from './bexpr.ts'
 import { MAX_FILTER_CHARACTERS } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
-import { RegexProblem } from './bexpr-regex-parse.ts'
+import { RegexProblem } from './re2-parse.ts'
 
 const fields: FilterFields = {
   Node: { ID: 'string', Node: 'string', Meta: 'map' },
@@ -319,9 +319,20 @@ test('compileRegex() refuses what RE2 refuses and patterns too large', () => {
     '('.repeat(200),
     'a'.repeat(1001),
     '((((((){1000}){1000}){1000}){1000}){1000}){1000}){1000}',
+    '(((){1000}){1000}){1000}',
+    `(?:${'a'.repeat(900)}){1000}`,
+    `(?i)${'[B-\\x{1E900}]'.repeat(70)}`,
+    'a{0,1000}'.repeat(110),
   ]
   for (const pattern of bad) assert.throws(() => compileRegex(pattern), RegexProblem, pattern.slice(0, 30))
-  assert.equal(compileRegex('(((){1000}){1000}){1000}')('x'), true)
+  assert.equal(compileRegex('(((){10}){10}){10}')('x'), true)
+})
+
+test('compileRegex() accepts all escapes of RE2', () => {
+  const cases = { 'my\\_node': 'my_node', '\\Qa.b\\E': 'a.b', '\\101': 'A', '^\\p{^Greek}$': 'z' }
+  for (const [pattern, text] of Object.entries(cases)) {
+    assert.deepEqual([text, 'λ', 'axb'].map(compileRegex(pattern)), [true, false, false], pattern)
+  }
 })
 
 test('compileFilter() fuzz: mutated filters only ever fail with FILTER_INVALID', () => {

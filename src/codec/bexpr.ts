@@ -9,8 +9,8 @@
 import { filterError } from './bexpr-errors.ts'
 import { type FilterNode, type FilterOperator, FilterProblem, parseFilter } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
-import { RegexProblem } from './bexpr-regex-parse.ts'
 import { FilterWork } from './bexpr-work.ts'
+import { RegexProblem } from './re2-parse.ts'
 
 /**
  * The shape of one field. `number` is a whole number; `list` a list of strings; `map` from any key to a string;

@@ -3,7 +3,6 @@
  */
 export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr.ts'
 export { compileRegex } from './bexpr-regex.ts'
-export { RegexProblem } from './bexpr-regex-parse.ts'
 export { FilterWork } from './bexpr-work.ts'
 export { codecError } from './errors.ts'
 export { pemTextOf, textOf } from './file-text.ts'
@@ -16,6 +15,8 @@ export { type MsgpackValue, writeValue } from './msgpack-value.ts'
 export { MsgpackWriter } from './msgpack-writer.ts'
 export { withOlderForm, withoutDatacenters } from './older-form.ts'
 export type { MessageOf, ProtobufMessage } from './protobuf-message.ts'
+export { checkProxyRegex, proxyRegexMatches } from './proxy-regex.ts'
+export { RegexProblem } from './re2-parse.ts'
 export { compileGroups } from './regex-groups.ts'
 export {
   any,

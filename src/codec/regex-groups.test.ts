@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { RegexProblem } from './bexpr-regex-parse.ts'
+import { RegexProblem } from './re2-parse.ts'
 import { compileGroups, MAX_GROUP_TEXT } from './regex-groups.ts'
 
 test('compileGroups() tells the whole match and each group, as few or as many characters as the pattern says', () => {

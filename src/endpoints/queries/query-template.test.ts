@@ -41,7 +41,7 @@ test('checkTemplate() refuses what could never be filled in', () => {
     [template('a', { Service: '\x24{name.fool}' }), /"name\.fool" is not known; known are name\.full/],
     [template('a', { Service: 'x\x24{name.full' }), /a "}" is missing/],
     [template('a', { Service: 'x' }, { Regexp: '(' }), /Regexp: missing closing \)/],
-    [template('a', { Service: 'x' }, { Regexp: '(a{900}){2}' }), /Regexp: expression too large/],
+    [template('a', { Service: 'x' }, { Regexp: 'a{900}b{900}' }), /Regexp: expression too large/],
     [template('a', { Service: 'x' }, { Type: 'other' }), /unknown Template\.Type "other"/],
     [template('a', { Service: 'x' }, { Type: '', Regexp: 'a' }), /Template\.Type is missing/],
     [template('a', { Service: '\x24{name.full}'.repeat(MAX_EXPRESSIONS + 1) }), /more than 256 expressions/],

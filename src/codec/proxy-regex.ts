@@ -1,0 +1,95 @@
+/**
+ * The RE2 patterns of config entries, which Envoy compiles with C++ RE2 and the built-in sidecar with re2js.
+ * A pattern is valid only if both accept it.
+ */
+import { meteredMatcher } from './bexpr-regex.ts'
+import { FilterWork } from './bexpr-work.ts'
+import { parseRegex, type RegexLimits, RegexProblem } from './re2-parse.ts'
+
+/** With its default of 8 MiB, C++ RE2 gives up at about 700,000 instructions. */
+const LIMITS: RegexLimits = { characters: 32_768, states: 50_000, byteStates: 650_000 }
+
+/** Unicode classes of re2js that C++ RE2 lacks: properties, and scripts that are newer than its tables. */
+const UNKNOWN_TO_ENVOY = new Set(
+  `Cn LC Lc Ascii Assigned Unknown ASCII_Hex_Digit Alphabetic Dash Emoji Emoji_Component Emoji_Modifier Emoji_Modifier_Base
+  Emoji_Presentation Extended_Pictographic Hex_Digit Lowercase Math Quotation_Mark Terminal_Punctuation Uppercase White_Space
+  Beria_Erfe Garay Gurung_Khema Kirat_Rai Ol_Onal Sidetic Sunuwar Tai_Yo Todhri Tolong_Siki Tulu_Tigalari`.split(/\s+/),
+)
+/** Quoted text, a Unicode class, a hexadecimal or an octal escape, or any other escape. */
+const ESCAPE = /\\(?:Q.*?(?:\\E|$)|[pP]\{\^?(\w+)\}|x\{([0-9a-fA-F]+)\}|([0-7]{3})|.)/gs
+const MAX_BYTE = 0xff
+
+/**
+ * Checks that every supported Envoy and the built-in sidecar can compile a pattern.
+ *
+ * @param work - is charged for the check; pass the same one to bound the work on many patterns
+ * @throws RegexProblem
+ */
+export function checkProxyRegex(pattern: string, work = new FilterWork()): void {
+  parseRegex(pattern, { limits: LIMITS, work })
+  for (const [sequence, unicodeClass = '', hex = '0', octal = '0'] of pattern.matchAll(ESCAPE)) {
+    if (UNKNOWN_TO_ENVOY.has(unicodeClass)) throw new RegexProblem(`invalid character class range: \`${sequence}\``)
+    if (Number.parseInt(hex, 16) > MAX_BYTE || Number.parseInt(octal, 8) > MAX_BYTE) {
+      throw new RegexProblem(`invalid escape sequence, Envoy matches bytes: \`${sequence}\``)
+    }
+  }
+  // Newer Envoys read the pattern as Latin-1, and C++ RE2 applies its limit on nested counts below `{0}` too.
+  const strictest = Buffer.from(pattern)
+    .toString('latin1')
+    .replace(/(?<!\\x)\{0(?:,0)?\}/g, '{1}')
+  if (strictest !== pattern) parseRegex(strictest, { limits: { ...LIMITS, characters: strictest.length }, work })
+}
+
+/** Bytes of DFA states that one cached pattern may hold. */
+const DFA_CACHE_BYTES = 1024 * 1024
+const MAX_CACHED_PATTERNS = 128
+const MAX_CACHED_STATES = 200_000
+
+interface CachedRegex {
+  readonly matches: ReturnType<typeof meteredMatcher> | RegexProblem
+  readonly states: number
+}
+
+/** Least recently used first. */
+const cache = new Map<string, CachedRegex>()
+let cachedStates = 0
+
+/**
+ * Whether a pattern matches a text from start to end. Compiled patterns are cached, since a proxy matches the same few
+ * against every request.
+ *
+ * @throws RegexProblem
+ * @throws HanseError FILTER_TOO_COSTLY
+ */
+export function proxyRegexMatches(pattern: string, text: string): boolean {
+  const { matches } = cachedRegex(pattern)
+  if (matches instanceof RegexProblem) throw matches
+  return matches(text, new FilterWork())
+}
+
+function cachedRegex(pattern: string): CachedRegex {
+  const regex = cache.get(pattern) ?? compileWhole(pattern)
+  if (!cache.delete(pattern)) cachedStates += regex.states
+  for (const [oldest, { states }] of cache) {
+    if (cache.size < MAX_CACHED_PATTERNS && cachedStates <= MAX_CACHED_STATES) break
+    cache.delete(oldest)
+    cachedStates -= states
+  }
+  cache.set(pattern, regex)
+  return regex
+}
+
+function compileWhole(pattern: string): CachedRegex {
+  try {
+    const parsed = parseRegex(pattern, {
+      limits: LIMITS,
+      work: new FilterWork(),
+      whole: true,
+      cacheBytes: DFA_CACHE_BYTES,
+    })
+    return { matches: meteredMatcher(parsed), states: parsed.states }
+  } catch (thrown) {
+    if (!(thrown instanceof RegexProblem)) throw thrown
+    return { matches: thrown, states: 0 }
+  }
+}
