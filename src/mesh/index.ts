@@ -13,6 +13,15 @@ export { BINDING_KINDS, bindApiGateway, covers } from './entries/bind-api-gatewa
 export { checkDelete, checkWrite } from './entries/check-write.ts'
 export { decodeEntryJson, entryFromValue } from './entries/decode.ts'
 export { type EntryChange, EntrySet, type EntrySource } from './entries/entry-source.ts'
+export {
+  headerNameProblem,
+  headerValueProblem,
+  hostNameProblem,
+  methodProblem,
+  modifiedHeaderProblem,
+  regexProblem,
+} from './entries/field-checks.ts'
+export { formatStringProblem } from './entries/format-string.ts'
 export type { EntryRight } from './entries/kind.ts'
 export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
 export { entryHash, normalizeEntry, storedEntry } from './entries/normalize.ts'

@@ -1,0 +1,78 @@
+/**
+ * Checks of single values that end up in Envoy's configuration. Each returns why the value is invalid, as the rest of a
+ * sentence that starts with the field's name, or undefined.
+ */
+import { checkProxyRegex, type FilterWork, RegexProblem } from '#codec'
+
+/** Envoy's limit for the name and for the value of a header that it adds. */
+const MAX_HEADER_BYTES = 16_384
+const MAX_HOST_CHARACTERS = 253
+const MAX_PORT = 65_535
+/** RFC 9110 §5.6.2. */
+const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
+/** Underscores are not in RFC 1123, but service names and real hosts have them. */
+const HOST_LABEL = /^[0-9A-Za-z_](?:[0-9A-Za-z_-]{0,61}[0-9A-Za-z_])?$/
+
+/**
+ * Checks an RE2 pattern: its syntax, and the size of its program.
+ *
+ * @param work - bounds the work on all patterns that are checked with it
+ */
+export function regexProblem(pattern: string, work?: FilterWork): string | undefined {
+  try {
+    checkProxyRegex(pattern, work)
+    return undefined
+  } catch (thrown) {
+    if (!(thrown instanceof RegexProblem)) throw thrown
+    return `is not a valid RE2 regular expression: ${thrown.message}`
+  }
+}
+
+/** Checks the name of a header that is matched or hashed. Pseudo-headers such as `:authority` are valid. */
+export function headerNameProblem(name: string): string | undefined {
+  if (name.length > MAX_HEADER_BYTES) return `must be ${MAX_HEADER_BYTES} bytes or fewer`
+  return TOKEN.test(name.replace(/^:/, '')) ? undefined : `is not a valid header name: ${JSON.stringify(name)}`
+}
+
+/** Checks the name of a header that is added, set or removed. */
+export function modifiedHeaderProblem(name: string): string | undefined {
+  if (!name.startsWith(':') && name.toLowerCase() !== 'host') return headerNameProblem(name)
+  return `must not be ${JSON.stringify(name)}: Envoy does not modify the Host header or pseudo-headers`
+}
+
+/** Checks a header value as Envoy receives it, so after `%` is escaped. format-string.ts checks the variables in it. */
+export function headerValueProblem(value: string): string | undefined {
+  if (Buffer.byteLength(value) > MAX_HEADER_BYTES) return `must be ${MAX_HEADER_BYTES} bytes or fewer`
+  return controlCharacterProblem(value.replaceAll('\t', ' '))
+}
+
+/** Checks text that becomes part of a request line, a header or a name. */
+export function controlCharacterProblem(text: string): string | undefined {
+  return /[^ -~\u0080-\uffff]/.test(text) ? 'must not contain control characters' : undefined
+}
+
+/** Checks an HTTP method. Of the token characters, those that are operators in a pattern are invalid: `*` is no wildcard. */
+export function methodProblem(method: string): string | undefined {
+  return /^[0-9A-Za-z_-]{1,64}$/.test(method) ? undefined : `is not a valid HTTP method: ${JSON.stringify(method)}`
+}
+
+/**
+ * Checks a DNS name without a port.
+ *
+ * @param options.wildcard - whether the leftmost label may be `*`
+ */
+export function hostNameProblem(host: string, { wildcard = false } = {}): string | undefined {
+  const labels = (wildcard ? host.replace(/^\*\./, '') : host).replace(/\.$/, '').split('.')
+  if (host.length <= MAX_HOST_CHARACTERS && labels.every((label) => HOST_LABEL.test(label))) return undefined
+  return `is not a valid host name: ${JSON.stringify(host)}`
+}
+
+/** Checks a whole number against inclusive bounds. */
+export function rangeProblem(value: number | bigint, min: number, max: number): string | undefined {
+  return value >= min && value <= max ? undefined : `must be from ${min} to ${max}, not ${value}`
+}
+
+/** Checks a TCP port. @param options.optional - whether 0 is valid and means that none is set */
+export function portProblem(port: number, { optional = false } = {}): string | undefined {
+  return rangeProblem(port, optional ? 0 : 1, MAX_PORT)
+}
