@@ -32,7 +32,8 @@ export async function startPodDuties({ kube, server, webhookPort }: PodDutiesOpt
   const duty = new Reconciler({ name: 'pods', everyMs: CATALOG_READ_MS, run: () => pods.keep(client) }, dependencies)
   const servers = () => ({ httpAddress: server, grpcAddress: server, caPem: '', authMethod: '' })
   const { admit } = new PodAdmissions(settings, servers, dependencies)
-  const webhook = new Webhook({ port: webhookPort, datacenter: 'dc1', log: silentLogger, admitPod: admit })
+  const probes = { isReady: () => true, stuck: () => [] }
+  const webhook = new Webhook({ port: webhookPort, datacenter: 'dc1', log: silentLogger, admitPod: admit, probes })
   const ca = createCertificateAuthority({}, { clock: systemClock })
   await webhook.use(
     createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], days: 1 }, { clock: systemClock }),

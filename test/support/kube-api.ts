@@ -27,7 +27,9 @@ export class KubeServer {
   readonly silentFor = new Set<string>()
   /** "METHOD path?query" of each request, before it is answered. */
   readonly requests: string[] = []
-  readonly #events = new EventEmitter()
+  readonly #events = new EventEmitter().setMaxListeners(0)
+  /** Every change, for watches that begin at an earlier version. */
+  readonly #history: { readonly version: number; readonly path: string; readonly event: object }[] = []
   #version = 1
   #url = ''
   #caPem = ''
@@ -68,7 +70,7 @@ export class KubeServer {
     const stored = { ...object, metadata }
     const type = this.objects.has(path) ? 'MODIFIED' : 'ADDED'
     this.objects.set(path, stored)
-    this.#events.emit('change', path, { type, object: stored })
+    this.#changed(path, { type, object: stored })
     return stored
   }
 
@@ -76,7 +78,14 @@ export class KubeServer {
   delete(path: string): void {
     const object = this.objects.get(path)
     this.objects.delete(path)
-    if (object !== undefined) this.#events.emit('change', path, { type: 'DELETED', object })
+    if (object === undefined) return
+    const metadata = { ...object.metadata, resourceVersion: String(++this.#version) }
+    this.#changed(path, { type: 'DELETED', object: { ...object, metadata } })
+  }
+
+  #changed(path: string, event: object): void {
+    this.#history.push({ version: this.#version, path, event })
+    this.#events.emit('change', path, event)
   }
 
   #take(request: IncomingMessage, response: ServerResponse): void {
@@ -95,7 +104,7 @@ export class KubeServer {
     const end = (status: number, value: object) => response.writeHead(status).end(JSON.stringify(value))
     const { pathname: path, searchParams } = new URL(url, this.#url)
     const there = this.objects.get(path)
-    if (searchParams.has('watch')) return void this.#watch(path, response)
+    if (searchParams.has('watch')) return void this.#watch(path, Number(searchParams.get('resourceVersion')), response)
     if (method === 'GET' && there !== undefined) return void end(200, there)
     if (method === 'GET' && /s$/.test(path) && !/\/(?:leases|events|secrets)\/./.test(path)) {
       return void end(200, this.#page(path, searchParams))
@@ -123,11 +132,12 @@ export class KubeServer {
     return { metadata: { resourceVersion: String(this.#version), ...next }, items: all.slice(from, to) }
   }
 
-  #watch(path: string, response: ServerResponse): void {
+  #watch(path: string, since: number, response: ServerResponse): void {
     const tell = (at: string, event: object) => {
       if (at.startsWith(`${path}/`)) response.write(`${JSON.stringify(event)}\n`)
     }
     response.writeHead(200).flushHeaders()
+    for (const change of this.#history) if (change.version > since) tell(change.path, change.event)
     this.#events.on('change', tell)
     response.on('close', () => this.#events.off('change', tell))
   }

@@ -65,7 +65,7 @@ rules:
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $name }}-controller]
-    verbs: [get, patch]
+    verbs: [get, list, watch, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -152,15 +152,24 @@ spec:
             - { name: tmp, mountPath: /tmp }
           ports:
             - { name: webhook, containerPort: 9443 }
+          # It listens once it has its certificate, for which it needs the Kubernetes API.
           startupProbe:
-            httpGet: { path: /healthz, port: webhook, scheme: HTTPS }
+            httpGet: { path: /livez, port: webhook, scheme: HTTPS }
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 86400
+          # Must fail sooner than a server can start, or "helm install --wait" could return before the bootstrap token works.
           readinessProbe:
             httpGet: { path: /healthz, port: webhook, scheme: HTTPS }
-            periodSeconds: 5
-            timeoutSeconds: 5
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 1
+          # Fails for a stuck reconciler, not for servers or a Kubernetes API that are down.
+          livenessProbe:
+            httpGet: { path: /livez, port: webhook, scheme: HTTPS }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
           resources:
             {{- include "hanse.asYaml" (list .Values.controller.resources $) | nindent 12 }}
 {{- if or .Values.controller.enabled .Values.connectInject.enabled }}

@@ -12,6 +12,7 @@ import { Agent, request as httpsRequest, type RequestOptions } from 'node:https'
 import { createInterface } from 'node:readline'
 import { messageOf } from '#base'
 import { kubernetesError } from '../errors.ts'
+import { externalWait } from './progress.ts'
 
 /** A kind of object, as its paths name it. */
 export interface Resource {
@@ -96,11 +97,19 @@ export class KubeApi {
   readonly server: string
   readonly #options: KubeApiOptions
   readonly #agent: Agent
+  #signal: AbortSignal | undefined
 
-  constructor(options: KubeApiOptions) {
+  constructor(options: KubeApiOptions, agent = new Agent({ keepAlive: true, ca: options.caPem })) {
     this.server = options.server
     this.#options = options
-    this.#agent = new Agent({ keepAlive: true, ca: options.caPem })
+    this.#agent = agent
+  }
+
+  /** A client on the same connections whose requests fail once the signal is aborted, including those in flight. */
+  until(signal: AbortSignal): KubeApi {
+    const scoped = new KubeApi(this.#options, this.#agent)
+    scoped.#signal = this.#signal === undefined ? signal : AbortSignal.any([this.#signal, signal])
+    return scoped
   }
 
   close(): void {
@@ -251,9 +260,9 @@ export class KubeApi {
     { body, contentType = 'application/json' }: { readonly body?: object; readonly contentType?: string } = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
     const sent = body === undefined ? undefined : JSON.stringify(body)
-    const response = await this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType)
+    const response = await externalWait(this.#open(method, path, { timeout: TIMEOUT_MS }, sent, contentType))
     try {
-      return { status: response.statusCode ?? 0, text: await textOf(response) }
+      return { status: response.statusCode ?? 0, text: await externalWait(textOf(response)) }
     } catch (error) {
       throw kubernetesError('KUBE_UNREACHABLE', { method, path, reason: messageOf(error) }, error)
     }
@@ -262,7 +271,7 @@ export class KubeApi {
   #open(
     method: string,
     path: string,
-    options: RequestOptions,
+    options: Pick<RequestOptions, 'signal' | 'timeout'>,
     body?: string,
     contentType?: string,
   ): Promise<IncomingMessage> {
@@ -275,7 +284,19 @@ export class KubeApi {
       headers['Content-Type'] = contentType
       headers['Content-Length'] = String(Buffer.byteLength(body))
     }
-    const request = httpsRequest(this.server + path, { ...options, method, headers, agent: this.#agent }, resolve)
+    const signals = [this.#signal, options.signal].filter((each) => each !== undefined)
+    // With a signal that is aborted already Node would still open a connection.
+    for (const each of signals) each.throwIfAborted()
+    const request = httpsRequest(
+      this.server + path,
+      { timeout: options.timeout, method, headers, agent: this.#agent },
+      resolve,
+    )
+    const abort = () => request.destroy(new Error('the request was cancelled'))
+    for (const each of signals) each.addEventListener('abort', abort)
+    request.on('close', () => {
+      for (const each of signals) each.removeEventListener('abort', abort)
+    })
     request.on('timeout', () => request.destroy(new Error(`no answer in ${options.timeout} ms`)))
     request.on('error', (error) =>
       reject(kubernetesError('KUBE_UNREACHABLE', { method, path, reason: messageOf(error) }, error)),

@@ -2,8 +2,9 @@
  * The objects of one resource as they are now: listed once, then followed by a watch, and listed again where the watch
  * lost its place.
  */
-import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random } from '#base'
+import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, untilAborted } from '#base'
 import type { KubeApi, KubeObject, ListOptions, Resource } from './kube-api.ts'
+import { externalWait } from './progress.ts'
 
 const RETRY = { minMs: 200, maxMs: 10_000 }
 const GONE = 410
@@ -28,19 +29,20 @@ export class ObjectCache<T extends KubeObject> {
   readonly #options: ObjectCacheOptions<T>
   readonly #dependencies: ObjectCacheDependencies
   readonly #listed = Promise.withResolvers<void>()
+  readonly #ready: Promise<void>
   #objects = new Map<string, T>()
 
   constructor(options: ObjectCacheOptions<T>, dependencies: ObjectCacheDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    dependencies.signal.addEventListener('abort', () => this.#listed.reject(dependencies.signal.reason), { once: true })
-    this.#listed.promise.catch(() => undefined)
+    this.#ready = untilAborted(this.#listed.promise, dependencies.signal)
+    this.#ready.catch(() => undefined)
     void this.#follow()
   }
 
   /** Resolves when the objects that exist are here; rejects with the signal's reason. */
   get ready(): Promise<void> {
-    return this.#listed.promise
+    return externalWait(this.#ready)
   }
 
   get all(): readonly T[] {
@@ -98,9 +100,8 @@ export class ObjectCache<T extends KubeObject> {
   }
 
   #take(isDeleted: boolean, object: T): void {
-    if (this.#options.isKept?.(object) === false) return
-    if (isDeleted) this.#objects.delete(keyOf(object))
-    else this.#objects.set(keyOf(object), object)
+    if (!isDeleted && this.#options.isKept?.(object) !== false) this.#objects.set(keyOf(object), object)
+    else if (!this.#objects.delete(keyOf(object))) return
     this.#options.onChange()
   }
 }

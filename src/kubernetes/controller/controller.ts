@@ -4,20 +4,22 @@
  * Several may run; one works, all answer the admission webhook. Each duty stands alone: a primary that cannot be reached
  * keeps config entries from being written, and not a gateway from being registered.
  */
+import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
 import { type HttpClient, OWN_TOKEN } from '#client'
-import type { KubeApi, Resource } from '../api/kube-api.ts'
-import { ObjectCache } from '../api/object-cache.ts'
-import { namesOfSecrets, secretNames } from '../api/object-names.ts'
-import { hasStartedWith, MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
+import type { KubeApi } from '../api/kube-api.ts'
+import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { namesOfSecrets } from '../api/object-names.ts'
+import { hasStartedWith, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS } from '../injection/annotations.ts'
-import { CATALOG_READ_MS, PodAdmissions, PodsInCatalog } from '../injection/injector.ts'
+import { CATALOG_READ_MS, PodsInCatalog } from '../injection/injector.ts'
 import { APPLICATION_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
 import { bootstrap, keepAnonymous, keepLogins, keepPolicy, keepRole, keepToken, type Reviewer } from './acl-setup.ts'
-import { keepServerCertificates, keepWebhookCertificate } from './certificates.ts'
+import { AdmissionServer } from './admission-server.ts'
+import { keepServerCertificates } from './certificates.ts'
 import { keepEntries } from './config-entries.ts'
 import { Duties } from './duties.ts'
 import { GatewayDuties } from './gateway-duties.ts'
@@ -27,12 +29,10 @@ import { whileLeading } from './leader.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { probeLogin, probeSecondaries } from './login-probe.ts'
 import { checkReceivedSecret, expectedOf } from './received-secret.ts'
-import { Reconciler } from './reconciler.ts'
+import type { Reconciler } from './reconciler.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 import { Secrets } from './secrets.ts'
-import { serversForPods } from './servers.ts'
 import { type ControllerSettings, isSecondary, type SecretKey } from './settings.ts'
-import { Webhook } from './webhook.ts'
 
 const SECOND_MS = 1_000
 const MINUTE_MS = 60 * SECOND_MS
@@ -64,52 +64,28 @@ export async function runController(
   signal: AbortSignal,
 ): Promise<void> {
   const { settings, identity } = options
-  const { namespace, name, datacenter } = settings
-  const secrets = new Secrets(settings, namesOfSecrets(settings), { ...dependencies, signal })
-  const names = secretNames(settings)
-  const { injection } = settings
-  const servers = () => serversForPods(settings, names, secrets)
-  const pods = injection.enabled ? new PodAdmissions(injection, servers, { ...dependencies, signal }) : undefined
-  const admitPod = pods?.admit
-  const webhook = new Webhook({ port: options.webhookPort, datacenter, log: dependencies.log, admitPod })
-  const serving = new Reconciler(
-    {
-      name: 'the admission webhook',
-      everyMs: HOUR_MS,
-      run: async () => {
-        await secrets.ready
-        const certificate = await keepWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })
-        if (certificate === undefined) return
-        await webhook.use(certificate)
-        const { caPem } = certificate
-        if (settings.customResources)
-          await announceWebhook(VALIDATING_WEBHOOKS, `${name}-controller`, caPem, dependencies.api)
-        if (admitPod) await announceWebhook(MUTATING_WEBHOOKS, `${name}-connect-injector`, caPem, dependencies.api)
-      },
-    },
-    { ...dependencies, signal },
-  )
-  secrets.onChange(() => serving.trigger())
-  const ready = () => webhook.setReady()
-  const lease = { namespace, name: `${name}-controller`, identity, onFollowing: ready }
-  const work = (leading: AbortSignal) => new Leader(options, dependencies, secrets, leading, ready).work()
-  await whileLeading(lease, dependencies, work, signal)
-  await serving.done
-  await webhook.close()
-}
-
-/** Tells Kubernetes whom to trust when it calls the webhook. */
-async function announceWebhook(resource: Resource, name: string, caPem: string, api: KubeApi): Promise<void> {
-  interface Configuration {
-    readonly metadata: { readonly name: string }
-    readonly webhooks?: readonly { readonly name: string; readonly clientConfig: { readonly caBundle?: string } }[]
+  const { namespace, name } = settings
+  // Every request and every reconciler listens to its signal.
+  const scoped = (until: AbortSignal) => {
+    setMaxListeners(0, until)
+    return { ...dependencies, api: dependencies.api.until(until), signal: until }
   }
-  const found = await api.get<Configuration>(resource, name)
-  const caBundle = Buffer.from(caPem).toString('base64')
-  if (found?.webhooks === undefined || found.webhooks.every(({ clientConfig }) => clientConfig.caBundle === caBundle))
-    return
-  const webhooks = found.webhooks.map((each) => ({ ...each, clientConfig: { ...each.clientConfig, caBundle } }))
-  await api.merge(resource, { name }, { webhooks })
+  const secrets = new Secrets(settings, namesOfSecrets(settings), scoped(signal))
+  let leader: Leader | undefined
+  const leaderReconcilers = () => leader?.reconcilers ?? []
+  const admission = new AdmissionServer(
+    { settings, port: options.webhookPort, secrets, leaderReconcilers },
+    scoped(signal),
+  )
+  const lease = { namespace, name: `${name}-controller`, identity, onFollowing: () => admission.onFollowing() }
+  const work = (leading: AbortSignal) => {
+    // A controller that has lost the Lease must write nothing.
+    const term = scoped(leading)
+    leader = new Leader(options, term, new Secrets(settings, secrets, term), () => admission.onAccess())
+    return leader.work()
+  }
+  await whileLeading(lease, dependencies, work, signal)
+  await admission.close()
 }
 
 /** The duties of the one controller that works. */
@@ -120,20 +96,21 @@ class Leader {
   /** What terminating gateways have rights for. */
   #linked: LinkedServices = {}
 
-  /** @param onReady - called when components can log in; in a secondary at once, because that depends on the primary */
+  /** @param onAccess - called when components can log in */
   constructor(
     options: ControllerOptions,
-    dependencies: ControllerDependencies,
+    dependencies: ObjectCacheDependencies,
     secrets: Secrets,
-    signal: AbortSignal,
-    onReady: () => void,
+    onAccess: () => void,
   ) {
     this.#options = options
-    this.#duties = new Duties(options.settings, { ...dependencies, signal }, secrets)
+    this.#duties = new Duties(options.settings, dependencies, secrets)
     this.#gateways = new GatewayDuties(this.#duties)
-    // A secondary has its token from the primary, which may be away.
-    if (isSecondary(options.settings)) onReady()
-    else this.#duties.accessHere.promise.then(onReady, () => undefined)
+    this.#duties.accessHere.promise.then(onAccess, () => undefined)
+  }
+
+  get reconcilers(): readonly Reconciler[] {
+    return this.#duties.reconcilers
   }
 
   async work(): Promise<void> {

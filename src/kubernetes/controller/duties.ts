@@ -9,6 +9,7 @@ import { secretNames } from '../api/object-names.ts'
 import { PODS, type Pod, SERVICES } from '../api/resources.ts'
 import { deleteLeftTokens } from '../injection/pod-tokens.ts'
 import { tellProblem } from './events.ts'
+import { Latch } from './latch.ts'
 import { type Duty, Reconciler } from './reconciler.ts'
 import type { Secrets } from './secrets.ts'
 import { Servers } from './servers.ts'
@@ -25,8 +26,8 @@ export class Duties {
   readonly names
   readonly servers: Servers
   /** These resolve when components can log in: here, and in the primary as well. */
-  readonly accessHere = Promise.withResolvers<void>()
-  readonly accessEverywhere = Promise.withResolvers<void>()
+  readonly accessHere: Latch
+  readonly accessEverywhere: Latch
   readonly #all: Reconciler[] = []
   #onAccessLost: (() => void) | undefined
   #accessLostMs = Number.NEGATIVE_INFINITY
@@ -37,14 +38,12 @@ export class Duties {
     this.secrets = secrets
     this.names = secretNames(settings)
     this.servers = new Servers(settings, this.names, secrets, dependencies.signal)
-    for (const access of [this.accessHere, this.accessEverywhere]) this.endWithAll(access)
+    this.accessHere = new Latch(dependencies.signal)
+    this.accessEverywhere = new Latch(dependencies.signal)
   }
 
-  /** Has those who wait for something end with everything else. */
-  endWithAll({ promise, reject }: PromiseWithResolvers<void>): void {
-    const { signal } = this.dependencies
-    signal.addEventListener('abort', () => reject(signal.reason), { once: true })
-    promise.catch(() => undefined)
+  get reconcilers(): readonly Reconciler[] {
+    return this.#all
   }
 
   /** Starts a duty; what keeps it from being done is told by an event on the Service of the servers. */

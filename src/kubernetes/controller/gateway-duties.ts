@@ -15,6 +15,7 @@ import {
   gatewayInstances,
   keepGatewaysInCatalog,
 } from './gateway-catalog.ts'
+import { Latch } from './latch.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { EdgeGateway } from './settings.ts'
 
@@ -27,11 +28,11 @@ const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
 export class GatewayDuties {
   readonly #duties: Duties
   #apiGateways: ApiGateways | undefined
-  readonly #apiGatewaysKnown = Promise.withResolvers<void>()
+  readonly #apiGatewaysKnown: Latch
 
   constructor(duties: Duties) {
     this.#duties = duties
-    duties.endWithAll(this.#apiGatewaysKnown)
+    this.#apiGatewaysKnown = new Latch(duties.dependencies.signal)
   }
 
   /** Starts them. @param access - the duty that gives gateways their rights */

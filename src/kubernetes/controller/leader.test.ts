@@ -12,16 +12,24 @@ import { LEASE_SECONDS, whileLeading } from './leader.ts'
 const SECOND_MS = 1_000
 
 /** Takes part in the election until the test ends. */
-function controller(context: TestContext, kube: KubeServer, identity: string, clock: ManualClock) {
-  const state = { works: false }
+function controller(
+  context: TestContext,
+  kube: KubeServer,
+  identity: string,
+  clock: ManualClock,
+  { hangs = false } = {},
+) {
+  const state = { works: false, terms: 0 }
   const end = new AbortController()
   const ended = whileLeading(
     { namespace: 'consul', name: 'controller', identity },
     { api: new KubeApi(kube.optionsOf(identity)), clock, log: silentLogger },
     async (signal) => {
       state.works = true
+      const isFirst = ++state.terms === 1
       await aborted(signal)
       state.works = false
+      if (hangs && isFirst) await new Promise(() => {})
     },
     end.signal,
   )
@@ -52,4 +60,21 @@ test('a controller that Kubernetes no longer answers stops before another one ma
     return second.works
   })
   assert.ok(stoppedMs < LEASE_SECONDS * SECOND_MS, `it stopped after ${stoppedMs} ms`)
+})
+
+test('a controller regains a lost Lease even if the work of its last term never stops', async (context) => {
+  const kube = await KubeServer.start(context)
+  const clock = new ManualClock()
+  const only = controller(context, kube, 'only', clock, { hangs: true })
+  const until = (what: string, isTrue: () => boolean) =>
+    eventually(what, () => {
+      if (isTrue()) return true
+      clock.advance(SECOND_MS)
+      return false
+    })
+  await eventually('it leads', () => only.works)
+  kube.silentFor.add('only')
+  await until('it has lost the Lease', () => !only.works)
+  kube.silentFor.clear()
+  await until('it leads again', () => only.works)
 })

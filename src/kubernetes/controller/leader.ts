@@ -6,7 +6,7 @@
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
-import { type Clock, type Logger, messageOf, sleep } from '#base'
+import { aborted, type Clock, type Logger, messageOf, sleep } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
 import { LEASES, type Lease } from '../api/resources.ts'
 
@@ -17,6 +17,10 @@ const RENEW_MS = 5_000
 const GIVE_UP_MS = 10_000
 /** How often who waits looks at the Lease. */
 const LOOK_MS = 2_000
+/** How soon a failed renewal is retried. */
+const RETRY_MS = 1_000
+/** How long work may take to stop before the election continues without it. */
+const STOP_TIMEOUT_MS = 5_000
 
 /** Which Lease says who leads, and who we are. */
 export interface LeaderOptions {
@@ -43,7 +47,7 @@ interface SeenLease {
 /**
  * Waits for the Lease, works until it is lost or the signal is aborted, and begins again.
  *
- * @param work - is given a signal that ends it; the Lease is given up when it has ended
+ * @param work - is given a signal that ends it; the Lease is given up when it has ended, or has failed to end in time
  */
 export async function whileLeading(
   options: LeaderOptions,
@@ -54,7 +58,7 @@ export async function whileLeading(
   const { clock, log } = dependencies
   const election = new Election(options, dependencies)
   while (!signal.aborted) {
-    const heldMs = await election.acquired()
+    const heldMs = await election.acquired(signal)
     if (heldMs === undefined) {
       options.onFollowing?.()
       await sleep(clock, LOOK_MS, signal).catch(() => undefined)
@@ -67,10 +71,26 @@ export async function whileLeading(
       log.warn('the Lease of the leader was lost', { error: messageOf(error) })
       lost.abort(error)
     })
-    await work(ended)
-    lost.abort(new Error('the work has ended'))
-    await renewing
-    await election.release()
+    try {
+      if (!(await stopsInTime(work(ended), ended, clock))) {
+        log.error('the reconcilers did not stop in time and are abandoned', { timeoutMs: STOP_TIMEOUT_MS })
+      }
+    } finally {
+      lost.abort(new Error('the work has ended'))
+      await renewing
+      await election.release()
+    }
+  }
+}
+
+/** Waits for work, but no longer than STOP_TIMEOUT_MS after the signal is aborted. */
+async function stopsInTime(working: Promise<void>, signal: AbortSignal, clock: Clock): Promise<boolean> {
+  const over = new AbortController()
+  const timeout = aborted(signal).then(() => sleep(clock, STOP_TIMEOUT_MS, over.signal))
+  try {
+    return await Promise.race([working.then(() => true), timeout.then(() => false)])
+  } finally {
+    over.abort()
   }
 }
 
@@ -85,8 +105,9 @@ class Election {
   }
 
   /** Takes the Lease if it is free. @returns since when it counts, by our clock; undefined where it is not ours */
-  async acquired(): Promise<number | undefined> {
-    const { api, clock, log } = this.#dependencies
+  async acquired(signal: AbortSignal): Promise<number | undefined> {
+    const { clock, log } = this.#dependencies
+    const api = this.#dependencies.api.until(signal)
     const { name, namespace } = this.#options
     try {
       const lease = await api.get<Lease>(LEASES, name, namespace)
@@ -99,7 +120,7 @@ class Election {
           : await api.replace(LEASES, this.#held(lease))
       return written === undefined || clock.nowMs() - sentMs > GIVE_UP_MS ? undefined : sentMs
     } catch (error) {
-      log.warn('the Lease of the leader cannot be read', { error: messageOf(error) })
+      if (!signal.aborted) log.warn('the Lease of the leader cannot be read', { error: messageOf(error) })
       return undefined
     }
   }
@@ -113,21 +134,25 @@ class Election {
   async renew(heldMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#dependencies
     let renewedMs = heldMs
+    let pauseMs = RENEW_MS
     while (!signal.aborted) {
       const leftMs = renewedMs + GIVE_UP_MS - clock.nowMs()
       if (leftMs <= 0) throw new Error(`it was not renewed for ${GIVE_UP_MS / 1_000} s`)
-      await sleep(clock, Math.min(RENEW_MS, leftMs), signal).catch(() => undefined)
+      await sleep(clock, Math.min(pauseMs, leftMs), signal).catch(() => undefined)
       if (signal.aborted) return
       const over = new AbortController()
       const limit = sleep(clock, renewedMs + GIVE_UP_MS - clock.nowMs(), AbortSignal.any([signal, over.signal]))
-      renewedMs = (await Promise.race([this.#renewed(), limit.catch(() => undefined)])) ?? renewedMs
-      over.abort()
+      const attempt = Promise.race([this.#renewed(over.signal), limit.catch(() => undefined)])
+      const sentMs = await attempt.finally(() => over.abort())
+      renewedMs = sentMs ?? renewedMs
+      pauseMs = sentMs === undefined ? RETRY_MS : RENEW_MS
     }
   }
 
   /** Renews once. @returns since when it counts; undefined where that failed @throws TakenError */
-  async #renewed(): Promise<number | undefined> {
-    const { api, clock, log } = this.#dependencies
+  async #renewed(signal: AbortSignal): Promise<number | undefined> {
+    const { clock, log } = this.#dependencies
+    const api = this.#dependencies.api.until(signal)
     const { name, namespace, identity } = this.#options
     try {
       const lease = await api.get<Lease>(LEASES, name, namespace)
@@ -143,14 +168,19 @@ class Election {
 
   /** Lets the next one begin at once. */
   async release(): Promise<void> {
-    const { api, log } = this.#dependencies
+    const { clock, log } = this.#dependencies
     const { name, namespace, identity } = this.#options
+    const timeout = new AbortController()
+    const timer = clock.after(STOP_TIMEOUT_MS, () => timeout.abort())
+    const api = this.#dependencies.api.until(timeout.signal)
     try {
       const lease = await api.get<Lease>(LEASES, name, namespace)
       if (lease?.spec?.holderIdentity !== identity) return
       await api.replace(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } })
     } catch (error) {
       log.debug('the Lease of the leader was not given up, and ends by itself', { error: messageOf(error) })
+    } finally {
+      timer.cancel()
     }
   }
 

@@ -5,7 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, messageOf, seededRandom, silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
-import { Reconciler } from './reconciler.ts'
+import { KubeServer } from '../../../test/support/kube-api.ts'
+import { KubeApi } from '../api/kube-api.ts'
+import { ObjectCache } from '../api/object-cache.ts'
+import { PODS } from '../api/resources.ts'
+import { Latch } from './latch.ts'
+import { Reconciler, STUCK_AFTER_MS } from './reconciler.ts'
 import { REPEAT_AFTER_MS } from './repeat-filter.ts'
 
 const SECOND_MS = 1_000
@@ -47,4 +52,48 @@ test('a duty that fails for reasons that alternate and count the seconds tells e
   ending.abort()
   clock.advance(SECOND_MS)
   await duty.done
+})
+
+test('a run that hangs is stuck, one that waits for the API or a precondition is not, and all stop with the term', async (context) => {
+  const kube = await KubeServer.start(context)
+  const clock = new ManualClock()
+  const term = new AbortController()
+  const { signal } = term
+  const api = new KubeApi(kube.optionsOf('controller')).until(signal)
+  const dependencies = { api, clock, random: seededRandom(1), log: silentLogger, signal }
+  kube.silentFor.add('controller')
+  const cache = () => new ObjectCache({ resource: PODS, onChange: () => {} }, dependencies)
+  const [pods, closed, opened] = [cache(), new Latch(signal), new Latch(signal)]
+  const request = api.get(PODS, 'web', 'default')
+  const runs: Readonly<Record<string, () => Promise<unknown>>> = {
+    request: () => api.get(PODS, 'web', 'default'),
+    cache: () => pods.ready,
+    latch: () => closed.promise,
+    hang: () => opened.promise.then(() => new Promise(() => {})),
+  }
+  let started = 0
+  const all = Object.entries(runs).map(([name, wait]) => {
+    const run = async () => {
+      started++
+      await wait()
+    }
+    return new Reconciler({ name, everyMs: SECOND_MS, run }, dependencies)
+  })
+  opened.resolve()
+  await eventually('all have started', () => {
+    clock.advance(SECOND_MS)
+    return started === all.length
+  })
+  const stuck = () => all.filter(({ isStuck }) => isStuck).map(({ name }) => name)
+  assert.deepEqual(stuck(), [])
+  clock.advance(2 * STUCK_AFTER_MS)
+  assert.deepEqual(stuck(), ['hang'])
+
+  term.abort(new Error('the Lease is lost'))
+  await assert.rejects(request, /cancelled/)
+  await Promise.all(all.map(({ done }) => done))
+  assert.deepEqual(stuck(), [])
+  for (const late of [() => cache().ready, () => new Latch(signal).promise, () => api.remove(PODS, 'web', 'default')]) {
+    await assert.rejects(late, /the Lease is lost/)
+  }
 })

@@ -4,7 +4,8 @@
  *
  * Runs never overlap. A failure is told when it has lasted for some seconds, and again from time to time.
  */
-import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, sleep } from '#base'
+import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, sleep, untilAborted } from '#base'
+import { Progress } from '../api/progress.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 
 /** Other components start only after what a duty makes, and one try costs next to nothing. */
@@ -13,6 +14,8 @@ const RETRY = { minMs: 100, maxMs: 1_000 }
 const PATIENCE_MS = 5_000
 /** Changes that come together make one run. */
 const SETTLE_MS = 20
+/** A run is stuck when it has neither finished nor waited for the Kubernetes API or the servers for this long. */
+export const STUCK_AFTER_MS = 120_000
 
 /** Something that is kept as it should be. */
 export interface Duty {
@@ -42,6 +45,8 @@ export class Reconciler {
   /** Whether all was right at the last run; undefined before the first one. */
   #isRight: boolean | undefined
   #failingSinceMs: number | undefined
+  /** Undefined between runs. */
+  #progress: Progress | undefined
 
   constructor(duty: Duty, dependencies: ReconcilerDependencies) {
     this.#duty = duty
@@ -56,7 +61,16 @@ export class Reconciler {
     this.#wanted.resolve()
   }
 
-  /** Resolves when the signal is aborted and the last run has ended. */
+  get name(): string {
+    return this.#duty.name
+  }
+
+  /** Whether the current run hangs for a reason inside this process. */
+  get isStuck(): boolean {
+    return (this.#progress?.stalledMs ?? 0) > STUCK_AFTER_MS
+  }
+
+  /** Resolves when the signal is aborted. A run in flight is abandoned: its clients must be bound to the same signal. */
   get done(): Promise<void> {
     return this.#done
   }
@@ -74,13 +88,19 @@ export class Reconciler {
 
   async #succeeded(signal: AbortSignal): Promise<boolean> {
     this.#wanted = Promise.withResolvers<void>()
+    this.#progress = new Progress(this.#dependencies.clock)
     try {
-      await this.#duty.run(signal)
+      await untilAborted(
+        this.#progress.track(() => this.#duty.run(signal)),
+        signal,
+      )
       this.#tell(undefined)
       return true
     } catch (error) {
       if (!signal.aborted) this.#tell(error)
       return false
+    } finally {
+      this.#progress = undefined
     }
   }
 

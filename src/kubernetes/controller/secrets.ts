@@ -5,6 +5,7 @@
  * from other Secrets is written again whenever it differs.
  */
 
+import { aborted } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
 import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
 import { NOT_OF_HELM, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
@@ -25,17 +26,32 @@ export class Secrets {
   readonly #namespace: string
   readonly #writer: string
   readonly #cache: ObjectCache<Secret>
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners: Set<() => void>
+  readonly #signal: AbortSignal
 
-  /** @param names - of those that are read: others are not kept, however many and large they are */
-  constructor({ namespace, release }: Release, names: readonly string[], dependencies: ObjectCacheDependencies) {
+  /**
+   * @param source - the names of the Secrets to cache (others are dropped, however many and large they are); or an instance whose
+   *   cache is shared, while writes and listeners end with this one's signal
+   */
+  constructor(
+    { namespace, release }: Release,
+    source: readonly string[] | Secrets,
+    dependencies: ObjectCacheDependencies,
+  ) {
     this.#api = dependencies.api
+    this.#signal = dependencies.signal
     this.#namespace = namespace
     this.#writer = writerOf(release)
+    if (source instanceof Secrets) {
+      this.#cache = source.#cache
+      this.#listeners = source.#listeners
+      return
+    }
+    this.#listeners = new Set()
     const onChange = () => {
       for (const listener of this.#listeners) listener()
     }
-    const isKept = ({ metadata }: Secret) => names.includes(metadata.name)
+    const isKept = ({ metadata }: Secret) => source.includes(metadata.name)
     const which = { resource: SECRETS, namespace, fieldSelector: NOT_OF_HELM, pageObjects: PAGE_OBJECTS, isKept }
     this.#cache = new ObjectCache({ ...which, onChange }, dependencies)
   }
@@ -46,6 +62,7 @@ export class Secrets {
 
   onChange(listener: () => void): void {
     this.#listeners.add(listener)
+    void aborted(this.#signal).then(() => this.#listeners.delete(listener))
   }
 
   /** A value as text; undefined where Secret or key are missing, or nothing was named. */

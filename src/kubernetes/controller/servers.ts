@@ -1,9 +1,17 @@
 /**
  * Clients of the servers of this release: found by the name of their Service, checked by the release's authority.
  */
-import { HttpClient, type HttpClientOptions, LoginClient, type LoginOptions } from '#client'
+import {
+  type ApiAnswer,
+  HttpClient,
+  type HttpClientOptions,
+  LoginClient,
+  type LoginOptions,
+  type RequestOptions,
+} from '#client'
 import { SERVICE_ACCOUNT_FOLDER } from '../api/in-cluster.ts'
 import type { SecretNames } from '../api/object-names.ts'
+import { externalWait } from '../api/progress.ts'
 import type { ServersForPods } from '../injection/injected-pod.ts'
 import { APPLICATION_METHOD, COMPONENT_METHOD, globalMethod } from './acl-objects.ts'
 import type { Secrets } from './secrets.ts'
@@ -31,6 +39,20 @@ export function serversForPods(
 export type Asker = { readonly tokenIn: SecretKey } | 'local' | 'global' | 'nobody'
 
 const LOGOUT_MS = 2_000
+
+/** Reports its requests to the liveness probe, so that a long run against slow servers is not taken for stuck. */
+class TokenClient extends HttpClient {
+  override request(method: string, path: string, options?: RequestOptions): Promise<ApiAnswer> {
+    return externalWait(super.request(method, path, options))
+  }
+}
+
+/** Reports its requests as TokenClient does. */
+class ComponentClient extends LoginClient {
+  override request(method: string, path: string, options?: RequestOptions): Promise<ApiAnswer> {
+    return externalWait(super.request(method, path, options))
+  }
+}
 
 /** Gives clients of the servers of this release, one for each way to ask. */
 export class Servers {
@@ -85,9 +107,9 @@ export class Servers {
       signal: this.#signal,
       ...(tls.enabled ? { tls: { caPem } } : {}),
     }
-    if (asker === 'nobody') return new HttpClient(options)
-    if (typeof asker === 'object') return new HttpClient({ ...options, token: asker.token })
-    return new LoginClient(options, this.#login(asker))
+    if (asker === 'nobody') return new TokenClient(options)
+    if (typeof asker === 'object') return new TokenClient({ ...options, token: asker.token })
+    return new ComponentClient(options, this.#login(asker))
   }
 
   #login(reach: 'local' | 'global'): LoginOptions {

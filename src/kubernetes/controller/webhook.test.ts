@@ -24,7 +24,9 @@ async function freePort(): Promise<number> {
 test('reviews that never end, or are large together, keep no other from being answered', async (context) => {
   const ca = createCertificateAuthority({})
   const port = await freePort()
-  const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger })
+  const state = { isReady: false, stuck: [] as string[] }
+  const probes = { isReady: () => state.isReady, stuck: () => state.stuck }
+  const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger, probes })
   await webhook.use(createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
   context.after(() => webhook.close())
   const ask = (method: string, path: string): ClientRequest => {
@@ -50,15 +52,18 @@ test('reviews that never end, or are large together, keep no other from being an
   for (const asked of largest) asked.write(Buffer.alloc(3 * 1024 * 1024))
   await Promise.race(largest.map((asked) => new Promise((resolve) => asked.on('close', resolve))))
   assert.equal(await review(), 200)
-  const probed = async () => {
-    const probe = ask('GET', '/healthz')
+  const probed = async (path = '/healthz') => {
+    const probe = ask('GET', path)
     probe.end()
     const [alive]: IncomingMessage[] = await once(probe, 'response')
     return alive?.statusCode
   }
   assert.equal(await probed(), 503, 'it is ready before it is told so')
-  webhook.setReady()
+  assert.equal(await probed('/livez'), 200)
+  state.isReady = true
   assert.equal(await probed(), 200)
+  state.stuck.push('a reconciler')
+  assert.equal(await probed('/livez'), 503)
   for (const asked of [...endless, ...largest]) asked.destroy()
 })
 
@@ -67,7 +72,8 @@ test('a webhook whose port was taken serves once it is free, and does not say so
   const blocker = createServer().listen(0, '::')
   await once(blocker, 'listening')
   const { port } = blocker.address() as AddressInfo
-  const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger })
+  const probes = { isReady: () => true, stuck: () => [] }
+  const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger, probes })
   context.after(() => webhook.close())
   for (const attempt of ['first', 'second']) {
     await assert.rejects(webhook.use(certificate), { code: 'LISTEN_IN_USE' }, attempt)

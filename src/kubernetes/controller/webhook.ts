@@ -2,7 +2,7 @@
  * The admission webhook: Kubernetes asks whether a custom resource may be written, and a bad spec is refused with the field
  * that is wrong, before it is stored; and what a new pod needs to be in the mesh.
  *
- * The same server says that this controller is alive, for the kubelet's probes.
+ * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
  * Source: https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/
  */
@@ -88,13 +88,17 @@ interface WebhookOptions {
   readonly log: Logger
   /** Absent where pods are not injected. */
   readonly admitPod?: PodAdmission | undefined
+  readonly probes: {
+    readonly isReady: () => boolean
+    /** The names of the reconcilers that are stuck. */
+    readonly stuck: () => readonly string[]
+  }
 }
 
 export class Webhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
   readonly #reviews = new OpenReviews()
-  #isReady = false
 
   constructor(options: WebhookOptions) {
     this.#options = options
@@ -114,11 +118,6 @@ export class Webhook {
     this.#server = server
   }
 
-  /** Until this is called the readiness probe fails: whoever waits for all pods to be ready can then use the first token. */
-  setReady(): void {
-    this.#isReady = true
-  }
-
   async close(): Promise<void> {
     const server = this.#server
     if (server === undefined) return
@@ -130,9 +129,14 @@ export class Webhook {
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const end = (status: number, body: string) =>
       response.writeHead(status, { 'Content-Type': 'application/json' }).end(body)
-    if (request.method === 'GET' && request.url === '/healthz') return void end(this.#isReady ? 200 : 503, '{}')
+    const { admitPod, probes, log } = this.#options
+    if (request.method === 'GET' && request.url === '/healthz') return void end(probes.isReady() ? 200 : 503, '{}')
+    if (request.method === 'GET' && request.url === '/livez') {
+      const stuck = probes.stuck()
+      if (stuck.length > 0) log.error('the liveness probe fails: reconcilers are stuck', { stuck: stuck.join(', ') })
+      return void end(stuck.length === 0 ? 200 : 503, '{}')
+    }
     const path = request.url?.split('?')[0]
-    const { admitPod } = this.#options
     const review =
       path === '/validate'
         ? (text: string) => this.#review(text)
@@ -144,7 +148,7 @@ export class Webhook {
     try {
       end(200, JSON.stringify(await review(await this.#bodyOf(request))))
     } catch (error) {
-      this.#options.log.warn('an admission review could not be answered', { error: messageOf(error) })
+      log.warn('an admission review could not be answered', { error: messageOf(error) })
       end(400, '{}')
     } finally {
       this.#reviews.end(request)

@@ -1,0 +1,46 @@
+/**
+ * Distinguishes a reconciler that is stuck from one that waits for the Kubernetes API or the servers.
+ *
+ * Restarting the controller helps only the first. The clients of both mark their waits with `externalWait()`, and the async
+ * context attributes each wait to the run that caused it, so reconcilers need no code for this.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Clock } from '#base'
+
+const current = new AsyncLocalStorage<Progress>()
+
+/** The progress of one run of a reconciler. */
+export class Progress {
+  readonly #clock: Clock
+  #waits = 0
+  #lastMs: number
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#lastMs = clock.nowMs()
+  }
+
+  /** For how long the run has had no external wait. */
+  get stalledMs(): number {
+    return this.#waits > 0 ? 0 : this.#clock.nowMs() - this.#lastMs
+  }
+
+  track<T>(run: () => T): T {
+    return current.run(this, run)
+  }
+
+  waitFor(promise: Promise<unknown>): void {
+    const settled = () => {
+      this.#waits--
+      this.#lastMs = this.#clock.nowMs()
+    }
+    this.#waits++
+    promise.then(settled, settled)
+  }
+}
+
+/** Marks a promise that is pending only as long as the Kubernetes API or the servers are slow or down. */
+export function externalWait<T>(promise: Promise<T>): Promise<T> {
+  current.getStore()?.waitFor(promise)
+  return promise
+}

@@ -1,0 +1,117 @@
+/**
+ * The part of the controller that every replica runs, leader or not: the admission webhook with its certificate and its
+ * `caBundle`, and the kubelet's probes.
+ */
+import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { secretNames } from '../api/object-names.ts'
+import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
+import { PodAdmissions } from '../injection/injector.ts'
+import { keepWebhookCertificate } from './certificates.ts'
+import { BOOTSTRAPPED, isControllerReady } from './readiness.ts'
+import { Reconciler } from './reconciler.ts'
+import type { Secrets } from './secrets.ts'
+import { serversForPods } from './servers.ts'
+import { type ControllerSettings, isSecondary } from './settings.ts'
+import { Webhook } from './webhook.ts'
+import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
+
+const HOUR_MS = 3_600_000
+
+export interface AdmissionServerOptions {
+  readonly settings: ControllerSettings
+  readonly port: number
+  readonly secrets: Secrets
+  /** The leader's reconcilers; none while this replica does not lead. */
+  readonly leaderReconcilers: () => readonly Reconciler[]
+}
+
+export class AdmissionServer {
+  readonly #options: AdmissionServerOptions
+  readonly #webhook: Webhook
+  readonly #certificate: Reconciler
+  readonly #configurations: Reconciler[] = []
+  /** The names of the webhook configurations that have not been reconciled yet. */
+  readonly #pending = new Set<string>()
+  #caPem: string | undefined
+  #serverPods: readonly Pod[] | undefined
+  #hasAccess = false
+  #isBootstrapped: boolean
+
+  constructor(options: AdmissionServerOptions, dependencies: ObjectCacheDependencies) {
+    const { settings, secrets, port } = options
+    const { datacenter, injection } = settings
+    const names = secretNames(settings)
+    this.#options = options
+    // A secondary has its token from the primary, which may be down.
+    this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
+    const servers = () => serversForPods(settings, names, secrets)
+    const pods = injection.enabled ? new PodAdmissions(injection, servers, dependencies) : undefined
+    const probes = { isReady: () => this.#isReady(), stuck: () => this.#stuck() }
+    this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod: pods?.admit, probes })
+    const run = async () => {
+      await secrets.ready
+      const certificate = await keepWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })
+      if (certificate === undefined) return
+      await this.#webhook.use(certificate)
+      this.#caPem = certificate.caPem
+      for (const configuration of this.#configurations) configuration.trigger()
+    }
+    this.#certificate = new Reconciler({ name: 'the admission webhook', everyMs: HOUR_MS, run }, dependencies)
+    secrets.onChange(() => this.#certificate.trigger())
+    this.#reconcileConfigurations(dependencies)
+    if (injection.enabled && !this.#isBootstrapped) this.#watchServerPods(dependencies)
+  }
+
+  /** Another replica leads, and its readiness holds Helm back. */
+  onFollowing(): void {
+    this.#isBootstrapped = true
+  }
+
+  /** This replica leads, and components can log in. */
+  onAccess(): void {
+    this.#isBootstrapped = true
+    this.#hasAccess = true
+    for (const configuration of this.#configurations) configuration.trigger()
+  }
+
+  /** Resolves after the signal is aborted. */
+  async close(): Promise<void> {
+    await Promise.all([this.#certificate, ...this.#configurations].map(({ done }) => done))
+    await this.#webhook.close()
+  }
+
+  #reconcileConfigurations(dependencies: ObjectCacheDependencies): void {
+    const { name: prefix, customResources, injection } = this.#options.settings
+    const validating = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-controller` }
+    const annotations = () => (this.#hasAccess ? { [BOOTSTRAPPED]: 'true' } : {})
+    const mutating = { resource: MUTATING_WEBHOOKS, name: `${prefix}-connect-injector`, annotations }
+    for (const each of [...(customResources ? [validating] : []), ...(injection.enabled ? [mutating] : [])]) {
+      this.#pending.add(each.name)
+      const onReconciled = (present: Readonly<Record<string, string>>) => {
+        this.#pending.delete(each.name)
+        if (present[BOOTSTRAPPED] === 'true') this.#isBootstrapped = true
+      }
+      const options = { ...each, caPem: () => this.#caPem, onReconciled }
+      this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
+    }
+  }
+
+  #watchServerPods(dependencies: ObjectCacheDependencies): void {
+    const { namespace, release } = this.#options.settings
+    const labelSelector = `component=server,release=${release}`
+    const onChange = () => {
+      this.#serverPods = pods.all
+    }
+    const pods = new ObjectCache<Pod>({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
+  }
+
+  #isReady(): boolean {
+    const isAdmitting = this.#pending.size === 0
+    return isControllerReady({ isAdmitting, isBootstrapped: this.#isBootstrapped, serverPods: this.#serverPods })
+  }
+
+  #stuck(): readonly string[] {
+    const all = [this.#certificate, ...this.#configurations, ...this.#options.leaderReconcilers()]
+    return all.filter(({ isStuck }) => isStuck).map(({ name }) => name)
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * The whole controller against a stand-in API server, while no server runs: its probes, and `caBundle` of its webhooks.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { get } from 'node:https'
+import { type AddressInfo, createServer } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { eventually } from '../../../test/support/eventually.ts'
+import { KubeServer } from '../../../test/support/kube-api.ts'
+import { KubeApi } from '../api/kube-api.ts'
+import { runController } from './controller.ts'
+import { BOOTSTRAPPED } from './readiness.ts'
+import { ControllerSettings } from './settings.ts'
+
+const ADMISSION = '/apis/admissionregistration.k8s.io/v1'
+const MUTATING = `${ADMISSION}/mutatingwebhookconfigurations/consul-connect-injector`
+const VALIDATING = `${ADMISSION}/validatingwebhookconfigurations/consul-controller`
+const SERVER_POD = '/api/v1/namespaces/mesh/pods/consul-server-0'
+
+const SETTINGS = ControllerSettings.fromJson(
+  {
+    ...{ name: 'consul', release: 'consul', namespace: 'mesh', datacenter: 'dc1', domain: 'consul' },
+    customResources: true,
+    injection: { enabled: true, allowNamespaces: ['*'] },
+    servers: { port: 8500, updatePartition: 1 },
+    // The Secret is missing, so that the controller never calls a server.
+    acls: { manage: true, bootstrapToken: { secretName: 'missing', secretKey: 'token' } },
+  },
+  '',
+  { unknownKeys: 'skip' },
+)
+
+/** A webhook configuration as the chart renders it. */
+const manifest = (path: string, annotations = {}) => ({
+  metadata: { name: path.split('/').at(-1) ?? '', annotations },
+  webhooks: [
+    { name: 'first', clientConfig: {} },
+    { name: 'second', clientConfig: {} },
+  ],
+})
+const serverPod = (spec: object) => ({ metadata: { name: 'consul-server-0', namespace: 'mesh' }, spec })
+
+/** Runs a controller until the test ends. @returns a function that gives the status of a probe */
+async function start(context: TestContext, kube: KubeServer): Promise<(path: string) => Promise<number | undefined>> {
+  const spare = createServer().listen(0, '127.0.0.1')
+  await once(spare, 'listening')
+  const { port } = spare.address() as AddressInfo
+  await once(spare.close(), 'close')
+  const end = new AbortController()
+  const api = new KubeApi(kube.optionsOf('controller'))
+  const running = runController(
+    { settings: SETTINGS, identity: 'controller', webhookPort: port, clusterCaPem: '' },
+    { api, clock: systemClock, random: systemRandom, log: silentLogger },
+    end.signal,
+  )
+  context.after(async () => {
+    end.abort()
+    await running
+  })
+  return async (path) => {
+    const request = get({ host: '127.0.0.1', port, path, rejectUnauthorized: false, agent: false })
+    const [response]: IncomingMessage[] = await once(request, 'response')
+    return response?.resume().statusCode
+  }
+}
+
+test('the controller writes caBundle into webhook configurations that come late or are replaced', async (context) => {
+  const kube = await KubeServer.start(context)
+  const probe = await start(context, kube)
+  await eventually('it is ready', async () => (await probe('/healthz')) === 200)
+  const caBundle = kube.objects.get('/api/v1/namespaces/mesh/secrets/consul-controller-webhook-cert')?.data?.['ca.crt']
+  assert.ok(caBundle)
+  for (const path of [MUTATING, VALIDATING, MUTATING, VALIDATING]) {
+    kube.put(path, manifest(path))
+    await eventually('both webhooks have it', () => JSON.stringify(kube.objects.get(path)).split(caBundle).length === 3)
+  }
+})
+
+test('at the first installation readiness waits for access control only while a server pod has a node', async (context) => {
+  const kube = await KubeServer.start(context)
+  kube.put(MUTATING, manifest(MUTATING))
+  kube.put(SERVER_POD, serverPod({}))
+  const probe = await start(context, kube)
+  await eventually(
+    'it admits pods while the server waits for its volume',
+    async () => (await probe('/healthz')) === 200,
+  )
+  kube.put(SERVER_POD, serverPod({ nodeName: 'node' }))
+  await eventually('it holds Helm back', async () => (await probe('/healthz')) === 503)
+  assert.equal(await probe('/livez'), 200)
+})
+
+test('after a restart of the cluster the controller is ready before the servers are', async (context) => {
+  const kube = await KubeServer.start(context)
+  kube.put(MUTATING, manifest(MUTATING, { [BOOTSTRAPPED]: 'true' }))
+  kube.put(SERVER_POD, serverPod({ nodeName: 'node' }))
+  const probe = await start(context, kube)
+  await eventually('it is ready', async () => (await probe('/healthz')) === 200)
+  assert.equal(await probe('/livez'), 200)
+})

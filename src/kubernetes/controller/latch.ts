@@ -1,0 +1,24 @@
+/**
+ * A precondition that reconcilers wait for, such as "components can log in". Waiting ends when the leader's term does.
+ */
+import { untilAborted } from '#base'
+import { externalWait } from '../api/progress.ts'
+
+export class Latch {
+  readonly #opened = Promise.withResolvers<void>()
+  readonly #promise: Promise<void>
+
+  constructor(signal: AbortSignal) {
+    this.#promise = untilAborted(this.#opened.promise, signal)
+    this.#promise.catch(() => undefined)
+  }
+
+  /** Rejects with the signal's reason. The wait is not counted as stuck: liveness watches the reconciler that opens the latch. */
+  get promise(): Promise<void> {
+    return externalWait(this.#promise)
+  }
+
+  resolve(): void {
+    this.#opened.resolve()
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Keeps `caBundle` in a ValidatingWebhookConfiguration or MutatingWebhookConfiguration of the chart.
+ *
+ * Helm and Argo CD may create the object after the controller has started, and `kubectl replace` empties the field, so the
+ * object is watched.
+ */
+import type { KubeObject, Resource } from '../api/kube-api.ts'
+import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { Reconciler } from './reconciler.ts'
+
+/** Bounds the outage when a watch has died without a sign. */
+const RESYNC_MS = 10_000
+
+interface Configuration extends KubeObject {
+  readonly webhooks?: readonly { readonly name: string; readonly clientConfig: { readonly caBundle?: string } }[]
+}
+
+export interface WebhookConfigurationOptions {
+  readonly resource: Resource
+  readonly name: string
+  /** The CA of the certificate that this replica serves; undefined until it serves. */
+  readonly caPem: () => string | undefined
+  /** Annotations that the object must have. */
+  readonly annotations?: () => Readonly<Record<string, string>>
+  /** Called after each successful run, with the annotations of the object. */
+  readonly onReconciled: (annotations: Readonly<Record<string, string>>) => void
+}
+
+/** Starts the reconciler of one configuration. */
+export function reconcileWebhookConfiguration(
+  options: WebhookConfigurationOptions,
+  dependencies: ObjectCacheDependencies,
+): Reconciler {
+  const { resource, name } = options
+  const { api } = dependencies
+  const run = async () => {
+    if (options.caPem() === undefined) return
+    const found = await api.get<Configuration>(resource, name)
+    const caBundle = Buffer.from(options.caPem() ?? '').toString('base64')
+    const annotations = options.annotations?.() ?? {}
+    const present = found?.metadata.annotations ?? {}
+    const isCurrent =
+      found?.webhooks?.every(({ clientConfig }) => clientConfig.caBundle === caBundle) &&
+      Object.entries(annotations).every(([key, value]) => present[key] === value)
+    if (found?.webhooks !== undefined && !isCurrent) {
+      const webhooks = found.webhooks.map((each) => ({ ...each, clientConfig: { ...each.clientConfig, caBundle } }))
+      // A merge patch replaces the whole list: without the version it could undo an upgrade that came after the read.
+      const metadata = { name, resourceVersion: found.metadata.resourceVersion, annotations }
+      await api.merge(resource, { name }, { metadata, webhooks })
+    }
+    options.onReconciled(present)
+  }
+  const reconciler = new Reconciler(
+    { name: `caBundle of ${resource.kind} "${name}"`, everyMs: RESYNC_MS, run },
+    dependencies,
+  )
+  new ObjectCache(
+    { resource, fieldSelector: `metadata.name=${name}`, onChange: () => reconciler.trigger() },
+    dependencies,
+  )
+  return reconciler
+}
