@@ -1,7 +1,7 @@
 /**
  * Conditions on a text, as intentions and routes have them for paths, headers and query parameters.
  */
-import { compileRegex } from '#codec'
+import { proxyRegexMatches } from '#codec'
 
 /** A condition: the first of its fields that is set counts. */
 export interface TextCondition {
@@ -31,10 +31,14 @@ export function textFits(condition: TextCondition, text: string, ifTooCostly: bo
   return matchesWhole(Regex, text, ifTooCostly)
 }
 
-/** Whether a pattern matches a text from its beginning to its end. */
+/**
+ * Whether a pattern matches a text from its beginning to its end.
+ *
+ * @param ifTooCostly - also the result for an invalid pattern, which only an entry of an earlier release can have
+ */
 export function matchesWhole(pattern: string, text: string, ifTooCostly: boolean): boolean {
   try {
-    return compileRegex(`^(?:${pattern})$`)(text)
+    return proxyRegexMatches(pattern, text)
   } catch {
     return ifTooCostly
   }
