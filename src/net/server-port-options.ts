@@ -47,7 +47,7 @@ export interface ClientAgents {
 export interface ServerPortLimits {
   /** Connections that have said what they are for. Above it, whoever holds the most gives up the oldest of theirs. */
   readonly connections: number
-  /** How many of those one client may have: an address, or a certificate of our CA, since one gateway may carry many. */
+  /** How many of those one client may have: an address, or a certificate of our CA, since one gateway may carry many. 0: no limit. */
   readonly connectionsPerClient: number
   /** Connections that have not said yet what they are for. */
   readonly pendingConnections: number

@@ -295,6 +295,17 @@ test('ServerPort without a CA serves no TLS that has to verify a client', async 
   await assert.rejects(tls(strict.at, undefined, true), { code: 'DIAL_CLOSED' })
 })
 
+test('ServerPort has no per-client limit when it is 0', async () => {
+  const { at } = await port({ limits: { connectionsPerClient: 0 } })
+  const sockets = [connect(at), connect(at)]
+  for (const socket of sockets) {
+    socket.on('error', () => {}).write(Buffer.concat([Buffer.from([0]), ping]))
+    await Promise.race([once(socket, 'data'), once(socket, 'close')])
+    assert.ok(socket.bytesRead > 0)
+  }
+  for (const socket of sockets) socket.destroy()
+})
+
 test('ServerPort bounds the connections of one client, but one gateway may bring many clients', async () => {
   const { at, made, refused } = await port({ limits: { connectionsPerClient: 2 } })
   const plain = async () => {

@@ -184,7 +184,8 @@ export class ServerPort {
   /** Counts a connection that has said what it is for, until it closes. @returns false when its client has too many */
   #admit(stream: Socket, { client }: ConnectionInfo): boolean {
     this.#pending.known(stream)
-    if (this.#known.heldBy(client) >= this.#limits.connectionsPerClient) return false
+    const { connectionsPerClient } = this.#limits
+    if (connectionsPerClient > 0 && this.#known.heldBy(client) >= connectionsPerClient) return false
     stream.on('close', () => this.#known.leave(client, stream))
     const gone = this.#known.take(client, stream)
     if (gone !== undefined) this.#refuse(gone, 'too many connections')

@@ -94,6 +94,12 @@ test('loadConfig() fills in the defaults of Consul', () => {
   assert.equal(config.reconnectTimeoutLanMs, 72 * 3_600_000)
 })
 
+test('loadConfig() accepts 0 for no per-client connection limit, and rejects negative limits', () => {
+  const { limits } = load('limits { http_max_conns_per_client = 0 rpc_max_conns_per_client = 0 }').config
+  assert.deepEqual([limits.httpMaxConnsPerClient, limits.rpcMaxConnsPerClient], [0, 0])
+  assert.match(faultOf('limits { http_max_conns_per_client = -1 }').message, /-1 is below 0/)
+})
+
 test('loadConfig() takes an empty text for none', () => {
   const { config } = load('bind_addr = ""\nclient_addr = " "\ndomain = ""')
   assert.deepEqual([config.bindAddress, config.listen.dns, config.domain], ['0.0.0.0', ['127.0.0.1'], 'consul'])

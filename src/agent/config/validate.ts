@@ -296,8 +296,8 @@ const ONE_OF: Readonly<Record<string, readonly string[]>> = {
 }
 
 const AT_LEAST: Readonly<Record<string, number>> = {
-  'limits.http_max_conns_per_client': 1,
-  'limits.rpc_max_conns_per_client': 1,
+  'limits.http_max_conns_per_client': 0,
+  'limits.rpc_max_conns_per_client': 0,
   'limits.kv_max_value_size': 1,
   'limits.txn_max_req_len': 1,
   'dns_config.udp_answer_limit': 1,
