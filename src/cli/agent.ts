@@ -13,6 +13,7 @@ import {
   systemClock,
   systemRandom,
 } from '#base'
+import { limitedLogger } from '#net'
 import type { Command, CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 import { LogFile } from './log-file.ts'
@@ -37,7 +38,8 @@ async function serve(
 ): Promise<number> {
   const { followFiles, loadConfig, startAgent } = await import('#agent')
   const log = logSink.logger('agent')
-  outliveFailures((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: true })
+  const failures = limitedLogger(log)
+  outliveFailures((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: true })
   let running: Agent | undefined
   let isReloadDue = false
   const reload = () => {

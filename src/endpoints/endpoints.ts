@@ -9,7 +9,7 @@
  */
 import { messageOf } from '#base'
 import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
-import { UnknownMethodError } from '#net'
+import { LimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
 import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
@@ -110,7 +110,8 @@ export class Endpoints {
     const { acl, maxValueBytes } = this
     const minSessionTtlMs = options.minSessionTtlMs ?? DEFAULT_MIN_TTL_MS
     const rightsOf = (token: string) => this.rightsOf(token)
-    this.#shared = { ...context, router, ports, clock, random, log, minSessionTtlMs, maxValueBytes, acl, rightsOf }
+    const logs = { log, limitedLog: new LimitedLog(log, clock) }
+    this.#shared = { ...context, ...logs, router, ports, clock, random, minSessionTtlMs, maxValueBytes, acl, rightsOf }
     this.#reads = new ReadAnswers({
       ...options,
       waits,

@@ -18,6 +18,7 @@ import type {
   QuerySource,
   Struct,
 } from '#codec'
+import type { LimitedLog } from '#net'
 import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './grounds.ts'
@@ -138,6 +139,8 @@ export interface CallContext extends ReadContext {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
+  /** For warnings that a client can cause with every request. */
+  readonly limitedLog: LimitedLog
   /** The shortest TTL that a session may have. */
   readonly minSessionTtlMs: number
   /** The largest value of a key, in bytes. */

@@ -3,7 +3,8 @@
  */
 import type { Duplex } from 'node:stream'
 import { Worker } from 'node:worker_threads'
-import { messageOf, silentLogger } from '#base'
+import { messageOf, silentLogger, systemClock } from '#base'
+import { LimitedLog } from '#net'
 import type { Gossip, GossipOptions, PoolName, WanCarrier } from './api.ts'
 import { gossipError } from './errors.ts'
 import { PoolMirror } from './pool/pool-mirror.ts'
@@ -34,6 +35,8 @@ export async function startGossip(options: GossipOptions): Promise<Gossip> {
 
 /** The thread makes little garbage; without a limit the runtime sets aside several times as much memory for it. */
 const YOUNG_GENERATION_MB = 3
+/** Warnings per pool in ten seconds. */
+const MAX_WARNINGS = 16
 
 interface Pending {
   resolve(reply: PoolReply): void
@@ -52,6 +55,7 @@ class ThreadClient {
   #onStopped: () => void = () => {}
   #stopping = false
   readonly #ended = Promise.withResolvers<string | undefined>()
+  readonly #warnings = new Map<PoolName, LimitedLog>()
 
   constructor(options: GossipOptions) {
     this.#options = options
@@ -102,6 +106,18 @@ class ThreadClient {
   readonly #early: FromThread[] = []
   #readyYet = false
 
+  /** Any host can cause a warning with each packet, so each one is logged at most once per interval and peer. */
+  #log({ pool, level, message, fields }: FromThread & { kind: 'log' }): void {
+    const log = (this.#options.log ?? silentLogger).named(`serf.${pool}`)
+    if (level !== 'warn' && level !== 'error') {
+      log[level](message, fields)
+      return
+    }
+    const limited = this.#warnings.get(pool) ?? new LimitedLog(log, systemClock, MAX_WARNINGS)
+    this.#warnings.set(pool, limited)
+    limited[level](`${message} ${fields.node} ${fields.address}`, message, fields)
+  }
+
   #receive(message: FromThread): void {
     if (!this.#readyYet && (message.kind === 'members' || message.kind === 'event' || message.kind === 'coordinates')) {
       this.#early.push(message)
@@ -125,11 +141,9 @@ class ThreadClient {
       case 'event':
         this.#mirrors.get(message.pool)?.emit(message.event)
         return
-      case 'log': {
-        const log = this.#options.log ?? silentLogger
-        log.named(`serf.${message.pool}`)[message.level](message.message, message.fields)
+      case 'log':
+        this.#log(message)
         return
-      }
       case 'counts':
         for (const [metric, by] of message.entries) this.#options.metrics?.count(metric, by)
         return

@@ -10,13 +10,18 @@ const GOES_ON_MS = 300_000
 export const MAX_SUBJECTS = 256
 const OTHERS = 'others'
 
+type Level = 'debug' | 'warn' | 'error'
+
 /** Wraps a logger for warnings that others can cause: the next line of a subject says how many were suppressed. */
 export class LimitedLog {
   readonly #log: Logger
   readonly #clock: Clock
+  readonly #maxSubjects: number
   readonly #subjects = new Map<string, { untilMs: number; suppressed: number }>()
 
-  constructor(log: Logger, clock: Clock = systemClock) {
+  /** @param maxSubjects - also the most lines per interval: keep it small where clients choose the subjects */
+  constructor(log: Logger, clock: Clock = systemClock, maxSubjects = MAX_SUBJECTS) {
+    this.#maxSubjects = maxSubjects
     this.#log = log
     this.#clock = clock
   }
@@ -26,16 +31,21 @@ export class LimitedLog {
     this.#write(subject, () => 'warn', message, fields)
   }
 
+  /** Like `warn()`, at level ERROR. */
+  error(subject: string, message: string, fields: LogFields = {}): void {
+    this.#write(subject, () => 'error', message, fields)
+  }
+
   /** Warns only of what goes on for ten seconds: whatever passes by itself sooner, as at every start, is for debugging. */
   warnOfLasting(subject: string, message: string, fields: LogFields = {}): void {
     this.#write(subject, (goesOn) => (goesOn ? 'warn' : 'debug'), message, fields)
   }
 
-  #write(subject: string, level: (goesOn: boolean) => 'warn' | 'debug', message: string, fields: LogFields): void {
+  #write(subject: string, level: (goesOn: boolean) => Level, message: string, fields: LogFields): void {
     const nowMs = this.#clock.nowMs()
-    const full = this.#subjects.size >= MAX_SUBJECTS && !this.#subjects.has(subject)
+    const full = this.#subjects.size >= this.#maxSubjects && !this.#subjects.has(subject)
     if (full) this.#forgetOld(nowMs)
-    const key = this.#subjects.size >= MAX_SUBJECTS && !this.#subjects.has(subject) ? OTHERS : subject
+    const key = this.#subjects.size >= this.#maxSubjects && !this.#subjects.has(subject) ? OTHERS : subject
     const known = this.#subjects.get(key)
     if (known && nowMs < known.untilMs) {
       known.suppressed++
@@ -49,5 +59,18 @@ export class LimitedLog {
 
   #forgetOld(nowMs: number): void {
     for (const [subject, { untilMs }] of this.#subjects) if (nowMs >= untilMs) this.#subjects.delete(subject)
+  }
+}
+
+/** Returns a logger that writes each warning or error message at most once per interval, for components that clients can make fail. */
+export function limitedLogger(log: Logger, clock: Clock = systemClock): Logger {
+  const limited = new LimitedLog(log, clock)
+  return {
+    trace: (message, fields) => log.trace(message, fields),
+    debug: (message, fields) => log.debug(message, fields),
+    info: (message, fields) => log.info(message, fields),
+    warn: (message, fields) => limited.warn(message, message, fields),
+    error: (message, fields) => limited.error(message, message, fields),
+    named: (part) => limitedLogger(log.named(part), clock),
   }
 }

@@ -5,7 +5,7 @@
  * limit below that of common resolvers.
  */
 
-import type { aclError } from '#acl'
+import { aclError } from '#acl'
 import { type Clock, codeOf, type ErrorCode, ipToBytes, type Logger, messageOf, parseDuration } from '#base'
 import {
   type CheckServiceNode,
@@ -55,6 +55,8 @@ const SERVER_SERVICE = 'consul'
 /** The largest that a record can say (RFC 2782). */
 const MAX_WEIGHT = 65_535
 const RAW_META_PREFIX = 'rfc1035-'
+const UNKNOWN_TOKEN_REMEDY =
+  'set a valid acl.tokens.dns; without one DNS uses acl.tokens.default, and a query over gRPC uses the token of its caller'
 const MS_PER_S = 1000
 const NS_PER_S = 1e9
 
@@ -154,7 +156,8 @@ export class Resolver {
 
   #failure(thrown: unknown, domain: string): Resolution {
     if (NO_SUCH_NAME.has(codeOf(thrown) ?? '')) return { ...this.#nameError(domain, []), sources: undefined }
-    this.#options.log.warn('DNS lookup failed', { error: messageOf(thrown) })
+    const remedy = aclError.is(thrown, 'ACL_NOT_FOUND') ? UNKNOWN_TOKEN_REMEDY : undefined
+    this.#options.log.warn('DNS lookup failed', { error: messageOf(thrown), remedy })
     return resolution({ rcode: RCODE.SERVFAIL, sources: undefined })
   }
 

@@ -4,7 +4,7 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
 import { FairPlaces, messageOf, networkOf } from '#base'
-import { listenError, listeningAddress, listenOn } from '#net'
+import { limitedLogger, listenError, listeningAddress, listenOn } from '#net'
 import type { Listener } from '../http/ports.ts'
 import { Responder, type ResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
@@ -30,8 +30,8 @@ export class DnsServer {
   #answeredAtOnce = 0
 
   constructor(options: DnsServerOptions) {
-    this.#options = options
-    this.#responder = new Responder(options, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
+    this.#options = { ...options, log: limitedLogger(options.log, options.clock) }
+    this.#responder = new Responder(this.#options, { ...DEFAULT_DNS_SETTINGS, ...options.settings })
   }
 
   configure(settings: Partial<DnsSettings>): void {

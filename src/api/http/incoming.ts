@@ -145,7 +145,8 @@ function readBody(
       ask = undefined
     })
     request.on('end', () => resolve(body.bytes()))
-    request.on('error', reject)
+    // node:http emits an error when the client disconnects, which is no failure of the server.
+    request.on('error', (error) => reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }, error)))
     const onClose = () => {
       // Comes after each body; to make an error costs more than all else here.
       if (!request.readableEnded) reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }))

@@ -17,6 +17,7 @@ import {
   type Random,
 } from '#base'
 import { endpointError } from '#endpoints'
+import { limitedLogger } from '#net'
 import { apiError } from '../errors.ts'
 import { type Answer, API_HEADERS, errorAnswer, NO_BODY, TEXT_TYPE } from './answer.ts'
 import { AnswerWriter } from './answer-writer.ts'
@@ -51,6 +52,8 @@ export interface HttpServerOptions {
   readonly metrics: Metrics
   /** Whether other threads are to listen at its ports, too. */
   readonly isShared?: boolean
+  /** False: node:http parses every request, and no port is shared with reader threads, which depend on the fast path. */
+  readonly hasFastPath?: boolean
   /** `limits.http_max_conns_per_client`; 0: no limit. */
   readonly maxConnectionsPerClient?: number
   readonly limits?: Partial<HttpLimits>
@@ -113,7 +116,9 @@ export class HttpServer {
     )
   }
 
-  constructor(options: HttpServerOptions) {
+  constructor(given: HttpServerOptions) {
+    const options = { ...given, log: limitedLogger(given.log, given.clock) }
+    const { hasFastPath = true, isShared = false } = options
     this.#options = options
     this.#table = new RouteTable(options.routes)
     this.#shortWay = new ShortWay({
@@ -126,12 +131,15 @@ export class HttpServer {
     const limits = { ...HTTP_LIMITS, ...options.limits }
     this.limits = limits
     const perClient = options.maxConnectionsPerClient ?? DEFAULT_MAX_CONNECTIONS_PER_CLIENT
-    this.#connections = new Connections({ ...options, perClient, limits })
+    this.#connections = new Connections({ ...given, perClient, limits })
     this.#ports = new HttpPorts({
       ...options,
+      isShared: isShared && hasFastPath,
       headersTimeoutMs: limits.headersTimeoutMs,
       onConnection: (socket) => this.#connections.arrived(socket),
-      onReadable: (socket, onAnswered) => this.#shortWay.attach(socket, onAnswered),
+      onReadable: (socket, onAnswered) => {
+        if (hasFastPath) this.#shortWay.attach(socket, onAnswered)
+      },
       onRequest: (request, response) => this.#receive(request, response),
       due: this.#shortWay.due,
     })

@@ -9,6 +9,7 @@ import {
   sleep,
   systemClock,
 } from '#base'
+import { limitedLogger } from '#net'
 import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { logOutput } from '../log-output.ts'
@@ -29,7 +30,8 @@ function logLevel(flags: Flags): LogLevel {
 /** Makes the log of a proxy, which goes to standard output. @throws FLAG_VALUE */
 export function logOf({ flags, stdout }: CommandContext, component: string): Logger {
   const log = new LogSink({ level: logLevel(flags), write: logOutput(stdout) }).logger(component)
-  outliveFailures((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: false })
+  const failures = limitedLogger(log)
+  outliveFailures((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: false })
   return log
 }
 

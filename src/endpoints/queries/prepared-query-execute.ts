@@ -191,7 +191,7 @@ async function elsewhere(
       last = reply
     } catch (error) {
       const { ID, Name } = Query
-      context.log.warn('a datacenter did not answer a prepared query', {
+      context.limitedLog.warn(`failover to ${datacenter}`, 'a datacenter did not answer a prepared query', {
         query: Name || ID,
         datacenter,
         error: messageOf(error),

@@ -95,6 +95,8 @@ type Connection = PassedConnection<Routed>
 
 /** How often new connections are looked at: their time limits are kept to within this. */
 const LOOK_MS = 250
+/** Clients choose the server names by which log lines are told apart. */
+const MAX_LOG_SUBJECTS = 16
 /** Headers of record and message, version, and 32 random bytes. */
 const RANDOM_END = 5 + 4 + 2 + 32
 const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
@@ -128,7 +130,7 @@ export class SniGateway {
     this.#address = { host: options.host, port: options.port }
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
-    this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock)
+    this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_SUBJECTS)
     this.#places = new FairPlaces(this.#limits.connections)
     this.#pending = new PendingPlaces(this.#limits.pendingConnections)
     this.#passage = {
