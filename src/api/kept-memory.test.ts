@@ -11,6 +11,7 @@ import { HealthCheck, Node } from '#codec'
 import { DnsServer } from './dns/server.ts'
 import { serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import { get, open } from './http/raw-client-fixture.ts'
+import { ADMIT_AT } from './repeat-filter.ts'
 
 const oracle: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
 setFlagsFromString('--expose-gc')
@@ -46,7 +47,7 @@ async function keptBy(ask: (round: number) => unknown): Promise<number> {
   const atFirst = used()
   for (let round = 0; round < ROUNDS; round++) {
     await change('n0', `${round}`)
-    await ask(round)
+    for (let times = 0; times < ADMIT_AT; times++) await ask(round)
   }
   return used() - atFirst
 }

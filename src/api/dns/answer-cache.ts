@@ -16,6 +16,8 @@ export const MAX_ENTRIES = 4096
 export const MAX_KEPT_BYTES = 64 * 1024 * 1024
 /** What a unit of a resolution takes, which its entry keeps to encode it anew. */
 const UNIT_BYTES = 512
+/** Approximate size of an entry with its parsed question and closures. */
+const ENTRY_BYTES = 1024
 /** Longest question that is kept. */
 export const MAX_KEY_BYTES = 320
 /** Orders kept per question. */
@@ -105,7 +107,7 @@ export class AnswerCache {
     if (found.sources === undefined) return
     this.#drop(key)
     const balanced = found.choice === 'any' && found.units.length > 1
-    const bytes = 2 * key.length + found.units.length * UNIT_BYTES
+    const bytes = ENTRY_BYTES + 2 * key.length + found.units.length * UNIT_BYTES
     this.#entries.set(key, {
       sources: found.sources,
       encode,
@@ -147,8 +149,13 @@ function next(entry: CachedAnswer): Buffer {
   // Also where there is only one order: the answer may hold the serial of the zone, which moves on.
   const renew = known === undefined || use % RENEW_EVERY === RENEW_EVERY - 1
   if (!renew) return known
-  const made = entry.encode()
+  const made = unpooled(entry.encode())
   entry.variants[slot] = made
   entry.bytes += made.length - (known?.length ?? 0)
   return made
+}
+
+/** A slice of Node's buffer pool would keep the whole pool alive, which the byte limit does not count. */
+function unpooled(bytes: Buffer): Buffer {
+  return bytes.length === bytes.buffer.byteLength ? bytes : Buffer.from(new Uint8Array(bytes).buffer)
 }

@@ -3,6 +3,7 @@
  */
 import { type Clock, FairPlaces, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
 import type { Endpoints } from '#endpoints'
+import { RepeatFilter } from '../repeat-filter.ts'
 import { AnswerCache, type LendableEntry, MAX_KEY_BYTES } from './answer-cache.ts'
 import { fit, type Transport } from './fit.ts'
 import { type Asked, HostNames, MAX_ALIASES } from './host-names.ts'
@@ -50,6 +51,7 @@ type Forwarded = Pick<Received, 'message' | 'transport' | 'asker'>
 export class Responder {
   readonly #options: ResponderOptions
   readonly #cache: AnswerCache
+  readonly #repeats = new RepeatFilter()
   readonly #recursor: Recursor
   #resolver: Resolver
   readonly #hosts: HostNames
@@ -133,7 +135,7 @@ export class Responder {
     const found = this.#resolve(question, asked)
     if (found === 'foreign') return this.#forward(question, { message, transport, asker })
     if (!(found instanceof Promise)) {
-      if (key !== undefined) this.#cache.keep(key, found, () => encode(found))
+      if (key !== undefined && this.#repeats.admits(key)) this.#cache.keep(key, found, () => encode(found))
       this.#answered(startedMs)
       return encode(found)
     }

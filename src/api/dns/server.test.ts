@@ -10,6 +10,7 @@ import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#
 import { NodeService, RegisterRequest, VirtualAddress } from '#codec'
 import { catalog } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { Responder } from './responder.ts'
 import { DnsServer } from './server.ts'
 import { DEFAULT_DNS_SETTINGS } from './settings.ts'
@@ -69,7 +70,7 @@ test('DnsServer gives every instance its share over many questions', async () =>
 })
 
 test('DnsServer answers with what is registered now, also where it answered before', async () => {
-  assert.equal((await askName('later.service.consul')).rcode, 'NXDOMAIN')
+  for (let times = 0; times < ADMIT_AT; times++) assert.equal((await askName('later.service.consul')).rcode, 'NXDOMAIN')
   await register('later', 1)
   assert.equal((await askName('later.service.consul')).rcode, 'NOERROR')
 })
@@ -276,6 +277,7 @@ test('DnsServer opens its port where the system has no IPv6, or lets sockets sha
 
 test('no packet gets the long answer that was kept for TCP', async () => {
   const question = query('web.service.consul', 'SRV')
+  for (let times = 0; times < ADMIT_AT; times++) await server.respond(question, 'tcp')
   const long = await server.respond(question, 'tcp')
   const answer = await send(Buffer.concat([question.subarray(0, 2), Buffer.from('tcp'), question.subarray(2)]))
   assert.ok(long instanceof Buffer && long.length > 512)

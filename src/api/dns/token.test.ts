@@ -8,6 +8,7 @@ import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
 import { seedAcls } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { Responder } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS } from './settings.ts'
 
@@ -46,7 +47,14 @@ const allow = (policy: 'read' | 'deny') =>
     tx.putAclToken(ACLToken.of({ AccessorID: TOKEN, SecretID: TOKEN, Policies: [{ ID: POLICY, Name: '' }] }))
   })
 
+/** Returns the first answer, and repeats the query until the answer is cached for the next call. */
 async function ask(name: string, of = responder): Promise<string> {
+  const first = await askOnce(name, of)
+  for (let times = 0; times < ADMIT_AT; times++) assert.equal(await askOnce(name, of), first)
+  return first
+}
+
+async function askOnce(name: string, of: Responder): Promise<string> {
   const question = oracle.encode({
     id: 1,
     flags: 0x100,

@@ -12,6 +12,7 @@ import { kvs } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
 import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { httpApi } from '../http-api.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { MAX_BODY_CHUNKS, MAX_UNASKED_BODY_BYTES } from './incoming.ts'
 import type { HttpServer, HttpServerOptions } from './server.ts'
 
@@ -174,7 +175,7 @@ test('who asks again and again and reads nothing is neither answered into memory
   const { dial, refused } = await serve(context, { limits: { unreadTimeoutMs: 200 } }, open, async (server) => {
     asked = server
   })
-  for (let times = 0; times < 2; times++) {
+  for (let times = 0; times < ADMIT_AT; times++) {
     const reading = dial()
     reading.write(get('/v1/kv/repeated?raw'))
     await until(reading, /x{1000}/)

@@ -12,6 +12,7 @@ import { connect as connectTls } from 'node:tls'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { apiError } from '../errors.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { type Answer, jsonAnswer, textAnswer } from './answer.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 import { get, open, put } from './raw-client-fixture.ts'
@@ -119,7 +120,7 @@ test('every answer has the bytes that node:http writes', async (context) => {
       first.socket.destroy()
       const client = await opened(context, port)
       const before = reads.count
-      for (let times = 0; times < 2; times++) {
+      for (let times = 0; times < ADMIT_AT; times++) {
         const short = await client.ask(request)
         assert.equal(withoutDate(short.head), withoutDate(long.head))
         assert.equal(short.body, long.body)

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics } from '#base'
 import { errorAnswer } from './answer.ts'
-import { type KnownRequest, KnownRequests, MAX_KNOWN_REQUESTS } from './known-requests.ts'
+import { type KnownRequest, KnownRequests, MAX_KNOWN_REQUESTS, MAX_REQUEST_BYTES } from './known-requests.ts'
 import { RequestTimes } from './request-times.ts'
 
 const times = new RequestTimes(new Metrics(), { method: 'GET', path: 'x' })
@@ -27,6 +27,13 @@ test('the oldest request goes first, and blocking ones push out none', () => {
   assert.equal(known.size, MAX_KNOWN_REQUESTS)
 })
 
+test('long requests are bounded by their bytes', () => {
+  const known = new KnownRequests()
+  const path = 'x'.repeat(1_900)
+  for (let n = 0; n < MAX_KNOWN_REQUESTS; n++) known.keep(get(`/v1/kv/${path}${n}`), answeredBy({ heldBytes: 0 }))
+  assert.ok(known.size > 1_000 && known.size < MAX_REQUEST_BYTES / (2 * path.length), `${known.size} requests`)
+})
+
 test('answers that grow when they are made anew are never held together', () => {
   const known = new KnownRequests()
   const plans = Array.from({ length: 1_000 }, () => ({ heldBytes: 0 }))
@@ -36,7 +43,7 @@ test('answers that grow when they are made anew are never held together', () => 
     }
   }
   const held = plans.filter((_, n) => known.get(get(`/v1/kv/${n}`)) !== undefined)
-  assert.ok(held.length <= 2 * 64, `${held.length} MB`)
+  assert.ok(held.length <= 64, `${held.length} MB`)
 })
 
 test('many large answers that are asked for once are never held together', () => {
@@ -46,5 +53,5 @@ test('many large answers that are asked for once are never held together', () =>
     known.keep(get(`/v1/kv/${n}`), answeredBy({ heldBytes: 1024 * 1024 }))
     most = Math.max(most, known.size)
   }
-  assert.ok(most <= 2 * 64, `${most} MB`)
+  assert.ok(most <= 64, `${most} MB`)
 })

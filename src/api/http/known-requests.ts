@@ -12,8 +12,12 @@ export const MAX_KNOWN_REQUESTS = 8192
 /** The longest request that is known by its bytes. */
 const MAX_KNOWN_BYTES = 2048
 const [FIRST_OF_GET = 0] = Buffer.from('G')
-/** All are forgotten at once when they hold more bytes of answers than this. */
-const MAX_HELD_BYTES = 64 * 1024 * 1024
+/** Memory for the cached requests and their plans, without response bodies. */
+export const MAX_REQUEST_BYTES = 16 * 1024 * 1024
+/** Memory for the response bodies that the plans hold. */
+export const MAX_HELD_BYTES = 64 * 1024 * 1024
+/** Approximate size of a plan with its arguments and response headers. */
+const PLAN_BYTES = 1_536
 
 export interface KnownRequest {
   readonly plan: ReadPlan
@@ -28,37 +32,60 @@ export function knownText(chunk: Buffer): string {
   return chunk[0] === FIRST_OF_GET && chunk.length <= MAX_KNOWN_BYTES ? chunk.toString('latin1') : ''
 }
 
+interface Entry {
+  readonly request: KnownRequest
+  /** Requests that differ only in headers share a body, which is counted for each of them. */
+  readonly heldBytes: number
+}
+
+/** The plan holds slices of a second copy of the request's text. */
+const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
+
+/** A blocking query is never cached. */
+export const isCacheable = (bytes: string): boolean => !bytes.slice(0, bytes.indexOf('\r')).includes('index=')
+
 export class KnownRequests {
-  readonly #known = new Map<string, KnownRequest>()
-  /** Bytes that were kept since all were added up. */
-  #newBytes = 0
+  readonly #known = new Map<string, Entry>()
+  #requestBytes = 0
+  #heldBytes = 0
 
   get size(): number {
     return this.#known.size
   }
 
   get(bytes: string): KnownRequest | undefined {
-    return this.#known.get(bytes)
+    return this.#known.get(bytes)?.request
   }
 
-  /** Keeps how a request was answered, unless its URL has an index. To be told each time that its plan has made an answer. */
+  /** Caches a request and evicts the oldest ones beyond the limits. Call it each time that the plan has made a new response. */
   keep(bytes: string, request: KnownRequest): void {
-    if (bytes.slice(0, bytes.indexOf('\r')).includes('index=')) return
-    this.#known.delete(bytes)
-    if (this.#known.size >= MAX_KNOWN_REQUESTS) {
-      const oldest = this.#known.keys().next().value
-      if (oldest !== undefined) this.#known.delete(oldest)
+    if (!isCacheable(bytes)) return
+    this.#drop(bytes)
+    const { heldBytes } = request.plan
+    if (heldBytes > MAX_HELD_BYTES) return
+    this.#known.set(bytes, { request, heldBytes })
+    this.#requestBytes += requestBytes(bytes)
+    this.#heldBytes += heldBytes
+    if (!this.#isOverLimit) return
+    for (const oldest of this.#known.keys()) {
+      this.#drop(oldest)
+      if (!this.#isOverLimit) return
     }
-    this.#known.set(bytes, request)
-    this.#newBytes += request.plan.heldBytes
-    if (this.#newBytes > MAX_HELD_BYTES) this.#bound()
   }
 
-  #bound(): void {
-    this.#newBytes = 0
-    // Requests that differ in their headers alone share no plan, but the bytes of its answer, which are counted for each.
-    let held = 0
-    for (const { plan } of this.#known.values()) held += plan.heldBytes
-    if (held > MAX_HELD_BYTES) this.#known.clear()
+  get #isOverLimit(): boolean {
+    return (
+      this.#known.size > MAX_KNOWN_REQUESTS ||
+      this.#requestBytes > MAX_REQUEST_BYTES ||
+      this.#heldBytes > MAX_HELD_BYTES
+    )
+  }
+
+  #drop(bytes: string): void {
+    const entry = this.#known.get(bytes)
+    if (entry === undefined) return
+    this.#known.delete(bytes)
+    this.#requestBytes -= requestBytes(bytes)
+    this.#heldBytes -= entry.heldBytes
   }
 }

@@ -101,6 +101,8 @@ export class HttpPorts {
     const onRequest = (request: IncomingMessage, response: ServerResponse) => this.#receive(request, response)
     const { maxHeaderBytes = 0, handshakeTimeoutMs: handshakeTimeout } = this.#options
     const limits = {
+      // Overrides NODE_OPTIONS: the fast path relies on the strict grammar.
+      insecureHTTPParser: false,
       headersTimeout: headersTimeoutMs,
       connectionsCheckingInterval: HEADERS_CHECK_MS,
       ...(maxHeaderBytes > 0 && { maxHeaderSize: maxHeaderBytes }),

@@ -3,7 +3,9 @@
  * than the answer is good.
  */
 import assert from 'node:assert/strict'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
 import { createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
@@ -12,6 +14,7 @@ import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { askInPieces, get, open, put } from './raw-client-fixture.ts'
 import type { HttpServerOptions } from './server.ts'
 
@@ -42,7 +45,7 @@ test('an answer has the same bytes on both ways, small or large, zipped or not',
   const { socket, ask } = await open(port)
   for (const request of [get('/v1/kv/small'), get('/v1/kv/large'), get('/v1/kv/large', 'Accept-Encoding: gzip\r\n')]) {
     const long = await ask(request)
-    for (let times = 0; times < 3; times++) {
+    for (let times = 0; times < ADMIT_AT + 2; times++) {
       const short = await ask(request)
       assert.equal(short.head.replace(/Date: .*/, ''), long.head.replace(/Date: .*/, ''))
       assert.equal(short.body, long.body)
@@ -70,7 +73,7 @@ test('the next answer after a change has the change, whichever connection asks',
   for (let version = 0; version < 50; version++) {
     const [writer, reader] = version % 2 === 0 ? connections : connections.toReversed()
     assert.equal((await writer?.ask(put('/v1/kv/version', `${version}`)))?.body, 'true')
-    for (const connection of [reader, writer, reader]) {
+    for (const connection of [reader, writer, reader, writer]) {
       assert.equal((await connection?.ask(get('/v1/kv/version?raw')))?.body, `${version}`)
     }
   }
@@ -200,11 +203,11 @@ test('an answer that must not be older than its asker says is lent to nobody', (
       ['/v1/catalog/nodes?stale&max_stale=1s', false],
     ] as const) {
       told.length = 0
-      for (let times = 1; times <= 2; times++) {
+      for (let times = 1; times <= ADMIT_AT + 1; times++) {
         await ask(get(path))
         while (told.length < times) await new Promise(setImmediate)
       }
-      assert.equal(told[1]?.isLent, isLent, path)
+      assert.equal(told[ADMIT_AT]?.isLent, isLent, path)
     }
     socket.destroy()
   }))
@@ -229,6 +232,57 @@ test('a body is not taken for a request after an expectation that cannot be met'
   socket.write(inner)
   await new Promise((resolve) => socket.once('close', resolve))
   assert.equal(federation.dc1.state.read((tx) => tx.kv.get('inner')).value, undefined)
+})
+
+test('a body is not taken for a request when node:http omits its framing header from `headers`', async (context) => {
+  // Node 24.11 does that with every header after the 1,000th.
+  const omit = (message: unknown) => {
+    const { headers } = (message as { request: IncomingMessage }).request
+    if (headers['x-omit'] !== undefined) delete headers[String(headers['x-omit'])]
+  }
+  subscribe('http.server.request.start', omit)
+  context.after(() => unsubscribe('http.server.request.start', omit))
+  const { port } = await serve()
+  const inner = put('/v1/kv/smuggled', 'x')
+  const sized = await open(port)
+  await sized.ask(get('/v1/catalog/nodes', `X-Omit: content-length\r\nContent-Length: ${inner.length}\r\n`))
+  sized.socket.end(inner)
+  await assert.rejects(sized.next(), /the connection ended/)
+  const chunked = await open(port)
+  await chunked.ask(get('/v1/catalog/nodes', 'X-Omit: transfer-encoding\r\nTransfer-Encoding: chunked\r\n'))
+  await chunked.ask(inner).then(
+    ({ head }) => assert.match(head, /400 Bad Request/),
+    () => {},
+  )
+  chunked.socket.destroy()
+  assert.equal(federation.dc1.state.read((tx) => tx.kv.get('smuggled')).value, undefined)
+})
+
+test('a request is cached only after it has repeated', async () => {
+  const { port, server } = await serve()
+  const { socket, ask } = await open(port)
+  for (let times = 0; times < ADMIT_AT; times++) await ask(get('/v1/catalog/nodes'))
+  assert.equal(server.answeredAgain, 0)
+  await ask(get('/v1/catalog/nodes'))
+  assert.equal(server.answeredAgain, 1)
+  socket.destroy()
+})
+
+test('without the fast path node:http parses every request, and no port is shared with readers', async (context) => {
+  let parsed = 0
+  const count = () => parsed++
+  subscribe('http.server.request.start', count)
+  context.after(() => unsubscribe('http.server.request.start', count))
+  const { port, server } = await serve({ hasFastPath: false, isShared: true })
+  const { socket, ask } = await open(port)
+  for (let times = 0; times < 5; times++) {
+    assert.equal((await ask(put('/v1/kv/slow', `${times}`))).body, 'true')
+    assert.equal((await ask(get('/v1/kv/slow?raw'))).body, `${times}`)
+  }
+  socket.destroy()
+  assert.equal(parsed, 10)
+  assert.deepEqual(server.sharedPorts, [])
+  await askInPieces(port, seededRandom(3), 4)
 })
 
 test('no words of a caller make its answer that of others', async () => {

@@ -8,8 +8,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Random } from '#base'
+import { RepeatFilter } from '../repeat-filter.ts'
 import { DirectExchange, type DirectOptions } from './direct.ts'
-import { type KnownRequest, KnownRequests, knownText } from './known-requests.ts'
+import { isCacheable, type KnownRequest, KnownRequests, knownText } from './known-requests.ts'
 import { type Due, Gathering, Turns } from './turns.ts'
 import { readWhole } from './whole-request.ts'
 
@@ -33,6 +34,7 @@ export type OnAnswered = (last: KnownRequest | undefined) => void
 export class ShortWay {
   readonly #options: ShortWayOptions
   readonly #requests = new KnownRequests()
+  readonly #repeats = new RepeatFilter()
   readonly #gathering = new Gathering()
   /** The connection whose bytes node:http reads at this moment. */
   #read: Connection | undefined
@@ -72,7 +74,7 @@ export class ShortWay {
         }
         const exchange = this.#handled(chunk, socket, known)
         if (exchange !== undefined) {
-          if (bytes !== '' && exchange.known !== undefined) this.#requests.keep(bytes, exchange.known)
+          if (bytes !== '' && exchange.known !== undefined) this.#cache(bytes, exchange.known)
           turns.take(exchange, () => onAnswered?.(known))
           return
         }
@@ -82,13 +84,17 @@ export class ShortWay {
       toParser.call(socket, chunk)
       this.#read = undefined
       connection.passed(chunk)
-      if (bytes !== '' && connection.answered !== undefined && connection.tookOne) {
-        this.#requests.keep(bytes, connection.answered)
-      }
+      if (bytes !== '' && connection.answered !== undefined && connection.tookOne)
+        this.#cache(bytes, connection.answered)
     }
     const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT_AND_POST && connection.isFree
     const turns: Turns = new Turns(socket, { due: this.due, gathering: this.#gathering, read, beginsWrite })
     timeIdleOnly(socket, () => turns.isDue || (onAnswered !== undefined && connection.isFree))
+  }
+
+  #cache(bytes: string, request: KnownRequest): void {
+    const isAdmitted = this.#requests.get(bytes) !== undefined || (isCacheable(bytes) && this.#repeats.admits(bytes))
+    if (isAdmitted) this.#requests.keep(bytes, request)
   }
 
   #handled(chunk: Buffer, socket: Socket, known: KnownRequest | undefined): DirectExchange | undefined {
@@ -119,7 +125,11 @@ export class ShortWay {
   }
 }
 
-/** Follows where on a connection requests end, as far as that can be told without reading them. */
+/**
+ * Tracks request boundaries on a connection. node:http's parser decides whether a request is complete. It does not report whether the
+ * chunk also held the start of another request, so bytes are counted as well. If the two ever disagree, the connection stays on the
+ * slow path for good.
+ */
 class Connection {
   /** Bytes of the last request that are still to come; NaN once it is not known any more where one ends. */
   #missing = 0
@@ -179,12 +189,15 @@ class Connection {
     if (response === this.#response && response.shouldKeepAlive) this.answered = by
   }
 
+  /** Call after node:http has parsed `chunk`. */
   passed(chunk: Buffer): void {
-    if (this.#missing > 0) {
-      this.#missing = chunk.length <= this.#missing ? this.#missing - chunk.length : Number.NaN
-      // A request may be answered before its body has come.
-      if (this.isFree) this.#onAnswered?.(undefined)
-    } else if (this.#missing === 0) this.#missing = this.#left(chunk)
+    const isBody = this.#missing > 0
+    if (isBody) this.#missing = this.#arrived === 0 ? this.#missing - chunk.length : Number.NaN
+    else if (this.#missing === 0) this.#missing = this.#left(chunk)
+    // `headers` can omit a header that the parser obeys: some versions of Node drop all after the 1,000th.
+    if (this.#missing < 0 || (this.#missing === 0) !== this.#request?.complete) this.#missing = Number.NaN
+    // A request may be answered before its body has come.
+    if (isBody && this.isFree) this.#onAnswered?.(undefined)
   }
 
   /** What is still to come of the request that begins with `chunk`. */
@@ -193,8 +206,7 @@ class Connection {
     if (this.#arrived !== 1 || headers === undefined || headers['transfer-encoding'] !== undefined) return Number.NaN
     // Empty lines before a request, which node:http skips, may look like the end of its head.
     if ((chunk[0] ?? 0) <= SPACE) return Number.NaN
-    const left = chunk.indexOf(HEAD_END) + HEAD_END.length + Number(headers['content-length'] ?? 0) - chunk.length
-    return left >= 0 ? left : Number.NaN
+    return chunk.indexOf(HEAD_END) + HEAD_END.length + Number(headers['content-length'] ?? 0) - chunk.length
   }
 }
 

@@ -1,0 +1,37 @@
+/**
+ * Admission filter for request caches: counts requests in a table of fixed size, so that a request that does not repeat leaves nothing
+ * on the heap. A cache that admitted every request would promote all of them to the old generation, only to evict them unused.
+ *
+ * The table is a count-min sketch with two probes. A collision admits a request too early, which is harmless: every cache is bounded.
+ */
+import { crc32 } from 'node:zlib'
+
+/** A request is admitted when it is seen this often. Twice is not enough: that is one retry. */
+export const ADMIT_AT = 3
+const INDEX_BITS = 18
+/** The table is cleared after this many counts: before collisions matter, and after the keys of a full cache have all been admitted. */
+const WINDOW = 32_768
+const GOLDEN_RATIO = 0x9e3779b1
+
+export class RepeatFilter {
+  readonly #counts = new Uint8Array(2 ** INDEX_BITS)
+  #counted = 0
+
+  /** Counts a request. @returns whether it has been seen often enough recently to be cached */
+  admits(request: string | Buffer): boolean {
+    const hash = crc32(request)
+    const first = hash >>> (32 - INDEX_BITS)
+    const second = Math.imul(hash, GOLDEN_RATIO) >>> (32 - INDEX_BITS)
+    const counts = this.#counts
+    const seen = Math.min(counts[first] ?? 0, counts[second] ?? 0) + 1
+    if (seen >= ADMIT_AT) return true
+    if (++this.#counted > WINDOW) {
+      this.#counted = 0
+      counts.fill(0)
+    } else {
+      counts[first] = Math.max(counts[first] ?? 0, seen)
+      counts[second] = Math.max(counts[second] ?? 0, seen)
+    }
+    return false
+  }
+}
