@@ -3,6 +3,7 @@ import { type AgentPort, DnsServer, type HttpServer, httpApi, Readers } from '#a
 import { isTokenKind } from './agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
+import { usesFastPath } from './http-fast-path.ts'
 import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
 import { mayHaveReaders, startReaders } from './reader-threads.ts'
 import type { Started } from './started.ts'
@@ -26,7 +27,8 @@ export async function startUserServers(
   let isServing = false
   const wanted = options.config.performance.readerThreads
   const isShared = mayHaveReaders(wanted)
-  const http = makeHttpServer(options, dependencies, core, agent, { isServing: () => isServing, isShared })
+  const hasFastPath = usesFastPath(options.config.performance.httpFastPath, dependencies.logSink.logger('agent.http'))
+  const http = makeHttpServer(options, dependencies, core, agent, { isServing: () => isServing, isShared, hasFastPath })
   const dns = makeDnsServer(options, dependencies, core, isShared)
   const { clock, logSink } = dependencies
   const contact = () => core.endpoints.contact()
@@ -56,7 +58,7 @@ function makeHttpServer(
   { clock, random, metrics, logSink }: CoreDependencies,
   core: ServerCore,
   agent: AgentPort,
-  given: { readonly isServing: () => boolean; readonly isShared: boolean },
+  given: { readonly isServing: () => boolean; readonly isShared: boolean; readonly hasFastPath: boolean },
 ): HttpServer {
   const { limits, httpConfig } = config
   return httpApi({

@@ -112,6 +112,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     leaveOnTerminate: reader.bool('leave_on_terminate'),
     performance: {
       leaveDrainTimeMs: reader.durationMs('performance.leave_drain_time'),
+      httpFastPath: reader.bool('performance.http_fast_path'),
       readerThreads: reader.has('performance.reader_threads') ? reader.number('performance.reader_threads') : undefined,
     },
 

@@ -131,7 +131,7 @@ const LOG_KEYS: KeyTable = {
 
 const LIMIT_KEYS: KeyTable = {
   limits: section('Limits', {
-    http_max_conns_per_client: used('int', 'HTTP connections per client address', {
+    http_max_conns_per_client: used('int', 'HTTP connections, and gRPC connections, per client address; 0: no limit', {
       default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
     }),
     https_handshake_timeout: used('duration', 'Time for a TLS handshake of HTTPS', { default: 5000 }),
@@ -143,7 +143,7 @@ const LIMIT_KEYS: KeyTable = {
     }),
     rpc_max_conns_per_client: used(
       'int',
-      'Connections to the server port per client address, or per certificate of the CA',
+      'Connections to the server port per client address, or per certificate of the CA; 0: no limit',
       { default: SERVER_PORT_LIMITS.connectionsPerClient },
     ),
     kv_max_value_size: used('int', `Largest KV value, in bytes; ${kvs.MOST_VALUE_BYTES} at most`, {
@@ -157,8 +157,13 @@ const LIMIT_KEYS: KeyTable = {
     leave_drain_time: used('duration', 'How long open requests may take to finish during a leave', { default: 5000 }),
     reader_threads: used(
       'int',
-      'Threads that answer repeated reads by HTTP and DNS beside the main one, from the start; 0: none',
-      { unset: 'as many as there are other cores, once such reads keep the server busy' },
+      'Most threads that serve cached HTTP and DNS reads. They run from the start and whenever reads repeat, as many as memory allows; 0: none',
+      { unset: 'one per additional core, up to 15, while such reads keep the server busy' },
+    ),
+    http_fast_path: used(
+      'bool',
+      "Serve simple and repeated HTTP requests without Node's HTTP parser. When false, or on an untested version of Node, Node parses every request and reader threads serve only DNS",
+      { default: true },
     ),
     ...known('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
   }),

@@ -259,6 +259,7 @@ export interface RuntimeConfig {
     readonly leaveDrainTimeMs: number
     /** Undefined: as many as pay, when they pay. */
     readonly readerThreads: number | undefined
+    readonly httpFastPath: boolean
   }
 
   readonly tls: TlsConfig

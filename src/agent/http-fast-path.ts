@@ -1,0 +1,18 @@
+/**
+ * Decides whether the HTTP API uses its fast path, which depends on internals of node:http that any release of Node can change.
+ */
+import type { Logger } from '#base'
+
+/** Add a version only after the tests of `src/api/` have passed on it. */
+export const TESTED_NODE_VERSIONS: readonly string[] = ['24.24.0']
+
+/** @param isEnabled - `performance.http_fast_path` */
+export function usesFastPath(isEnabled: boolean, log: Logger, node = process.versions.node): boolean {
+  if (!isEnabled) return false
+  if (TESTED_NODE_VERSIONS.includes(node)) return true
+  log.info('the HTTP fast path is off: it is not tested with this version of Node', {
+    node,
+    tested: TESTED_NODE_VERSIONS.join(','),
+  })
+  return false
+}
