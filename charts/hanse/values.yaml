@@ -284,6 +284,8 @@ connectInject:
     defaultEnabled: true
     # Lead probes of the kubelet past the proxy.
     defaultOverwriteProbes: true
+    # Redirect IPv6 traffic to the proxy too. With false, IPv6 bypasses mTLS and intentions in both directions.
+    defaultRedirectIPv6: true
   cni:
     # Lead the connections of pods to their proxies from each node, by a DaemonSet that may do so: for clusters that do not allow pods
     # the capability NET_ADMIN.

@@ -11,7 +11,7 @@ if (what === 'serve') {
   const [text = '', ...ports] = words
   for (const port of ports.map(Number)) {
     const answer = `${text}:${port}`
-    createServer((socket) => socket.on('error', () => {}).end(answer)).listen(port, '0.0.0.0')
+    createServer((socket) => socket.on('error', () => {}).end(answer)).listen(port, '::')
     const socket = createSocket('udp4').bind(port, '0.0.0.0')
     socket.on('message', (_, { port: to, address }) => socket.send(answer, to, address))
   }

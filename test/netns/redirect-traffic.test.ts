@@ -2,7 +2,7 @@
  * `hanse connect redirect-traffic` on a machine with a neighbour, by nftables and by iptables: who is led where.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -11,9 +11,13 @@ import { HANSE, Programs } from '../support/programs.ts'
 import { addNamespace, inside, ip, name, removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
 const [OWN, NEIGHBOUR] = ['10.9.0.1', '10.9.0.2']
+const [OWN_IPV6, NEIGHBOUR_IPV6] = ['fd00::1', 'fd00::2']
 const [SIDECAR, ADMINISTRATOR, ANYONE] = ['5995', '5996', '1000']
 const PROGRAM = join(import.meta.dirname, 'port-program.ts')
-const FILTERS = { nftables: ['nft'], iptables: ['iptables', 'iptables-restore'] } as const
+const FILTERS = {
+  nftables: ['nft'],
+  iptables: ['iptables', 'iptables-restore', 'ip6tables', 'ip6tables-restore'],
+} as const
 const programs = new Programs()
 const folder = mkdtempSync(join(tmpdir(), 'hanse-filters-'))
 
@@ -27,7 +31,8 @@ before(async () => {
   for (const place of ['here', 'next', 'apart']) addNamespace(place)
   ip('here', `link add eth0 type veth peer name eth0 netns ${name('next')}`, `addr add ${OWN}/24 dev eth0`)
   ip('next', `addr add ${NEIGHBOUR}/24 dev eth0`, 'link set eth0 up')
-  ip('here', 'link set eth0 up', 'link set lo up')
+  ip('next', `addr add ${NEIGHBOUR_IPV6}/64 dev eth0 nodad`)
+  ip('here', `addr add ${OWN_IPV6}/64 dev eth0 nodad`, 'link set eth0 up', 'link set lo up')
   serve('here', '15001', '20000', '8080', '9102', '8600')
   serve('next', '80', '443', '53')
   await eventually('the neighbour answers', () => assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80'))
@@ -51,11 +56,26 @@ async function connection() {
 }
 
 /** Calls the command from a namespace without any of these machines, with one packet filter in PATH. */
-async function redirect(filter: keyof typeof FILTERS, ...words: readonly string[]) {
+const redirect = (filter: keyof typeof FILTERS, ...words: readonly string[]) =>
+  redirectWithout(undefined, filter, words)
+
+/** @param unsupported - a pattern of rules that the filter rejects, as on a kernel that lacks a module */
+async function redirectWithout(
+  unsupported: string | undefined,
+  filter: keyof typeof FILTERS,
+  words: readonly string[],
+) {
   const path = mkdtempSync(join(folder, filter))
   for (const program of ['nsenter', ...FILTERS[filter]]) {
     const [found = ''] = inside('apart', ['sh', '-c', `command -v ${program}`]).split('\n')
-    symlinkSync(found, join(path, program))
+    const failing = `#!/bin/sh
+rules=$(cat)
+if echo "$rules" | tr '\\n' ' ' | grep -qE '${unsupported}'; then echo 'not supported'; exit 1; fi
+echo "$rules" | ${found} "$@"
+`
+    const fails = unsupported !== undefined && ['nft', 'ip6tables-restore'].includes(program)
+    if (fails) writeFileSync(join(path, program), failing, { mode: 0o755 })
+    else symlinkSync(found, join(path, program))
   }
   const command = ['connect', 'redirect-traffic', '-netns', `/run/netns/${name('here')}`, ...words]
   const run = programs.start('redirect', ['ip', 'netns', 'exec', name('apart'), HANSE, ...command], {
@@ -96,6 +116,46 @@ for (const filter of ['nftables', 'iptables'] as const) {
     assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80')
   })
 }
+
+const WITH_IPV6 = ['-proxy-uid', SIDECAR, '-proxy-inbound-port', '20000', '-exclude-inbound-port', '9102', '-ipv6']
+const WITHOUT_IPV6_NAT = { nftables: 'table ip6 hanse_redirect . +chain outbound . +type nat', iptables: '^.nat' }
+
+for (const filter of ['nftables', 'iptables'] as const) {
+  test(`by ${filter}, IPv6 is redirected with -ipv6 only, and blocked if the kernel cannot redirect it`, async () => {
+    const outbound = (user = ANYONE) => ask('here', 'tcp', NEIGHBOUR_IPV6, 80, user)
+    const inbound = (port = 8080) => ask('next', 'tcp', OWN_IPV6, port)
+    const exempt = () => [outbound(SIDECAR), inbound(9102), ask('here', 'tcp', '::1', 8080)]
+    const direct = ['next:80', 'here:9102', 'here:8080']
+    const withoutIPv6 = async () => {
+      assert.equal((await redirect(filter, ...WITH_IPV6.slice(0, -1))).code, 0)
+      assert.deepEqual([outbound(), inbound()], ['next:80', 'here:8080'])
+    }
+    assert.equal((await redirect(filter, ...WITH_IPV6)).code, 0)
+    assert.deepEqual([outbound(), inbound(), ...exempt()], ['here:15001', 'here:20000', ...direct])
+    assert.equal((await redirect(filter, ...WITH_IPV6, '-exclude-outbound-cidr', 'fd00::/64,10.8.0.0/16')).code, 0)
+    assert.deepEqual([outbound(), ask('here', 'tcp', NEIGHBOUR, 80)], ['next:80', 'here:15001'])
+    await withoutIPv6()
+
+    const blocked = await redirectWithout(WITHOUT_IPV6_NAT[filter], filter, WITH_IPV6)
+    assert.equal(blocked.code, 0, blocked.output)
+    assert.match(blocked.output, /TCP over IPv6 is blocked/)
+    assert.throws(outbound, /ECONNREFUSED/)
+    assert.throws(inbound, /ECONNREFUSED/)
+    assert.deepEqual([...exempt(), ask('here', 'tcp', NEIGHBOUR, 80)], [...direct, 'here:15001'])
+    await withoutIPv6()
+    inside('here', ['nft', 'flush', 'ruleset'])
+  })
+}
+
+test('a kernel that cannot filter IPv6 is an error only where there is an IPv6 address', async () => {
+  const open = await redirectWithout('table ip6', 'nftables', WITH_IPV6)
+  assert.equal(open.code, 1)
+  assert.match(open.output, /not supported/)
+  ip('here', 'link set eth0 addrgenmode none')
+  inside('here', ['ip', '-6', 'addr', 'flush', 'dev', 'eth0'])
+  assert.equal((await redirectWithout('table ip6', 'nftables', WITH_IPV6)).code, 0)
+  assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'here:15001')
+})
 
 test('says what is missing', async () => {
   const { code, output } = await redirect('nftables', '-proxy-uid', SIDECAR)

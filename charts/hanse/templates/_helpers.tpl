@@ -186,6 +186,7 @@ one may run until an upgrade has replaced it: what has come since is in a file o
       "enabled" $inject.enabled "byDefault" $inject.default
       "allowNamespaces" $inject.k8sAllowNamespaces "denyNamespaces" $inject.k8sDenyNamespaces
       "transparentProxy" $inject.transparentProxy.defaultEnabled "overwriteProbes" $inject.transparentProxy.defaultOverwriteProbes
+      "redirectIPv6" $inject.transparentProxy.defaultRedirectIPv6
       "redirectorPort" (ternary (int $inject.cni.port) 0 $inject.cni.enabled)
       "nativeSidecars" (semverCompare ">=1.29-0" .Capabilities.KubeVersion.Version)
       "drainSeconds" (ternary (int $inject.drainSeconds) 0 (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version))

@@ -76,7 +76,7 @@ ui.enabled and dns.enabled stay off when they are null, because their default wo
 {{- if or $isNull (and (eq (toString $value | trim) "") (has .name $opening)) -}}
 {{- $on := list "global.enabled" "global.tls.httpsOnly" "global.tls.verify" "server.disruptionBudget.enabled" "controller.enabled"
       "meshGateway.service.enabled" "connectInject.transparentProxy.defaultEnabled" "connectInject.transparentProxy.defaultOverwriteProbes"
-      "ui.service.enabled" -}}
+      "connectInject.transparentProxy.defaultRedirectIPv6" "ui.service.enabled" -}}
 {{- $_ := set .values .key (has .name $on) -}}
 {{- end -}}
 {{- else if $isNull -}}

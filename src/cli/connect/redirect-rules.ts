@@ -1,110 +1,148 @@
 /**
- * The rules that lead a machine's or a pod's connections to its sidecar, in the words of nftables and of iptables. Pure.
+ * The nftables and iptables rules that redirect the TCP traffic of a host or pod to its sidecar. Pure.
  *
- * What goes out is led to the sidecar's outbound port, unless the sidecar itself sends it; what comes in to its inbound port.
- * Connections within the machine are left alone, and those that are open already: the kernel learns of these when the next packet
- * passes, which looks like the first of a connection to whoever gets it. Rules are replaced as a whole: there is no moment with half
- * of them.
+ * Outbound connections go to the sidecar's outbound port, unless the sidecar itself opens them; inbound connections go to its inbound
+ * port. Loopback traffic is left alone. So are established connections: conntrack first sees them in mid-stream and would take them for
+ * new ones. Rules are replaced atomically.
  */
+import { isIPv6 } from 'node:net'
 
-/** What is led where. Ports are numbers, users are names or numbers, networks are of IPv4. */
+/** Ports are numbers, users are names or numbers, networks are IPv4 or IPv6 CIDRs. */
 export interface Redirection {
   readonly inboundPort: number
   readonly outboundPort: number
   readonly withoutInboundPorts: readonly number[]
   readonly withoutOutboundPorts: readonly number[]
   readonly withoutNetworks: readonly string[]
-  /** The sidecar's user is among them. */
+  /** Includes the sidecar's user. */
   readonly withoutUsers: readonly string[]
-  /** Where questions for names are led. */
+  /** The target of DNS queries that are sent over IPv4. */
   readonly dns?: { readonly address: string; readonly port: number }
 }
 
-/** The name of the table, and the beginning of those of chains. */
+/** The treatment of one IP family. `block` resets the connections that `redirect` would redirect, for kernels without NAT for it. */
+export interface FamilyRules {
+  readonly family: 'ip' | 'ip6'
+  readonly action: 'redirect' | 'block'
+}
+
+/** The name of the table, and the prefix of iptables chains. */
 const OURS = 'hanse_redirect'
-const LOOPBACK = '127.0.0.0/8'
+const LOOPBACK = { ip: '127.0.0.0/8', ip6: '::1/128' } as const
 const DNS_PORT = 53
-const OPEN_ALREADY = {
+const ESTABLISHED = {
   nft: 'tcp flags & (fin | syn | rst | ack) != syn accept',
   iptables: '-p tcp ! --syn -j RETURN',
 } as const
 
-/** What `nft -f -` takes. */
-export function nftRules(wanted: Redirection): string {
-  const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, withoutNetworks, dns } = wanted
-  const except = (what: string, values: readonly (string | number)[]) =>
-    values.length === 0 ? [] : [`${what} { ${[...new Set(values)].join(', ')} } accept`]
-  const chain = (name: string, hook: string, rules: readonly string[]) => [
-    `  chain ${name} {`,
-    `    type nat hook ${hook} priority -100; policy accept;`,
-    ...rules.map((rule) => `    ${rule}`),
-    '  }',
-  ]
-  const names = dns === undefined ? [] : ['udp', 'tcp'].map((each) => `${each} dport ${DNS_PORT} dnat to ${at(dns)}`)
-  const outbound = [
-    OPEN_ALREADY.nft,
-    ...except('meta skuid', wanted.withoutUsers),
-    ...names,
-    `ip daddr ${LOOPBACK} accept`,
-    // One by one, since networks may overlap.
-    ...withoutNetworks.map((network) => `ip daddr ${network} accept`),
-    ...except('tcp dport', withoutOutboundPorts),
-    `meta l4proto tcp redirect to :${outboundPort}`,
-  ]
-  const inbound = [
-    OPEN_ALREADY.nft,
-    ...except('tcp dport', withoutInboundPorts),
-    `meta l4proto tcp redirect to :${inboundPort}`,
-  ]
-  return lines([
-    // A table can be deleted only where there is one.
-    `add table ip ${OURS}`,
-    `delete table ip ${OURS}`,
-    `table ip ${OURS} {`,
-    ...chain('outbound', 'output', outbound),
-    ...chain('inbound', 'prerouting', inbound),
-    '}',
-  ])
+/** The input of `nft -f -`: one transaction for all families. */
+export const nftRules = (wanted: Redirection, families: readonly FamilyRules[]): string =>
+  lines(families.flatMap((rules) => [...nftDeletion(rules.family), ...nftTable(wanted, rules)]))
+
+/** The input of `nft -f -` that removes the IPv6 rules. */
+export const NFT_WITHOUT_IPV6 = lines(nftDeletion('ip6'))
+
+/** nft fails to delete a table that does not exist. */
+function nftDeletion(family: FamilyRules['family']): readonly string[] {
+  return [`add table ${family} ${OURS}`, `delete table ${family} ${OURS}`]
 }
 
-/** The rules of iptables by which its own chains lead to ours, each without `-A` or `-C` before it. */
-export const IPTABLES_JUMPS = [`OUTPUT -j ${OURS}_out`, `PREROUTING -p tcp -j ${OURS}_in`] as const
+function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonly string[] {
+  const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, dns } = wanted
+  const isBlocked = action === 'block'
+  const except = (what: string, values: readonly (string | number)[]) =>
+    values.length === 0 ? [] : [`${what} { ${[...new Set(values)].join(', ')} } accept`]
+  const chain = (name: string, hook: string, rules: readonly string[], port: number) => [
+    `  chain ${name} {`,
+    `    type ${isBlocked ? 'filter' : 'nat'} hook ${hook} priority -100; policy accept;`,
+    ...[ESTABLISHED.nft, ...rules].map((rule) => `    ${rule}`),
+    `    meta l4proto tcp ${isBlocked ? 'reject with tcp reset' : `redirect to :${port}`}`,
+    '  }',
+  ]
+  const queries =
+    dns === undefined || family === 'ip6'
+      ? []
+      : ['udp', 'tcp'].map((each) => `${each} dport ${DNS_PORT} dnat to ${at(dns)}`)
+  const outbound = [
+    ...except('meta skuid', wanted.withoutUsers),
+    ...queries,
+    // A set cannot hold networks that overlap.
+    ...directNetworks(wanted, family).map((network) => `${family} daddr ${network} accept`),
+    ...except('tcp dport', withoutOutboundPorts),
+  ]
+  const inbound = isBlocked
+    ? ['iifname "lo" accept', ...except('tcp dport', [...withoutInboundPorts, inboundPort])]
+    : except('tcp dport', withoutInboundPorts)
+  return [
+    `table ${family} ${OURS} {`,
+    ...chain('outbound', 'output', outbound, outboundPort),
+    ...chain('inbound', isBlocked ? 'input' : 'prerouting', inbound, inboundPort),
+    '}',
+  ]
+}
+
+/** The iptables table of an action, and the rules that jump from its built-in chains to ours, each without `-A` or `-C`. */
+export function iptablesJumps(action: FamilyRules['action']): { table: string; jumps: readonly string[] } {
+  const [table, inbound] = action === 'block' ? ['filter', 'INPUT'] : ['nat', 'PREROUTING']
+  return { table, jumps: [`OUTPUT -j ${OURS}_out`, `${inbound} -p tcp -j ${OURS}_in`] }
+}
 
 /**
- * What `iptables-restore --noflush` takes.
+ * The input of `iptables-restore --noflush` or `ip6tables-restore --noflush`.
  *
- * @param jumps - those of `IPTABLES_JUMPS` that are missing
+ * @param jumps - the missing ones of `iptablesJumps()`
  */
-export function iptablesRules(wanted: Redirection, jumps: readonly string[]): string {
-  const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, withoutNetworks, dns } = wanted
-  const names =
-    dns === undefined
+export function iptablesRules(wanted: Redirection, { family, action }: FamilyRules, jumps: readonly string[]): string {
+  const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, dns } = wanted
+  const isBlocked = action === 'block'
+  const exceptPort = (port: number) => `-p tcp --dport ${port} -j RETURN`
+  const rest = (port: number) =>
+    `-p tcp -j ${isBlocked ? 'REJECT --reject-with tcp-reset' : `REDIRECT --to-ports ${port}`}`
+  const queries =
+    dns === undefined || family === 'ip6'
       ? []
       : ['udp', 'tcp'].map((each) => `-p ${each} --dport ${DNS_PORT} -j DNAT --to-destination ${at(dns)}`)
   const outbound = [
-    OPEN_ALREADY.iptables,
+    ESTABLISHED.iptables,
     ...wanted.withoutUsers.map((user) => `-m owner --uid-owner ${user} -j RETURN`),
-    ...names,
-    ...[LOOPBACK, ...withoutNetworks].map((network) => `-d ${network} -j RETURN`),
-    ...withoutOutboundPorts.map((port) => `-p tcp --dport ${port} -j RETURN`),
-    `-p tcp -j REDIRECT --to-ports ${outboundPort}`,
+    ...queries,
+    ...directNetworks(wanted, family).map((network) => `-d ${network} -j RETURN`),
+    ...withoutOutboundPorts.map(exceptPort),
+    rest(outboundPort),
   ]
   const inbound = [
-    OPEN_ALREADY.iptables,
-    ...withoutInboundPorts.map((port) => `-p tcp --dport ${port} -j RETURN`),
-    `-p tcp -j REDIRECT --to-ports ${inboundPort}`,
+    ESTABLISHED.iptables,
+    ...(isBlocked ? ['-i lo -j RETURN', exceptPort(inboundPort)] : []),
+    ...withoutInboundPorts.map(exceptPort),
+    rest(inboundPort),
   ]
   return lines([
-    '*nat',
-    // This empties a chain that is there already.
-    `:${OURS}_out - [0:0]`,
-    `:${OURS}_in - [0:0]`,
+    ...emptyChains(action),
     ...outbound.map((rule) => `-A ${OURS}_out ${rule}`),
     ...inbound.map((rule) => `-A ${OURS}_in ${rule}`),
-    ...jumps.map((jump) => `-A ${jump}`),
+    // A host firewall usually accepts what it allows, so that a jump at the end of a filter chain would never be reached.
+    ...jumps.map((jump) => `${isBlocked ? '-I' : '-A'} ${jump}`),
     'COMMIT',
   ])
 }
 
-const at = ({ address, port }: NonNullable<Redirection['dns']>) => `${address}:${port}`
-const lines = (all: readonly string[]) => `${all.join('\n')}\n`
+/** The input of `ip6tables-restore --noflush` that removes the rules of an action. */
+export const iptablesWithout = (action: FamilyRules['action']): string => lines([...emptyChains(action), 'COMMIT'])
+
+/** Declaring a chain flushes it if it exists. */
+function emptyChains(action: FamilyRules['action']): readonly string[] {
+  return [`*${iptablesJumps(action).table}`, `:${OURS}_out - [0:0]`, `:${OURS}_in - [0:0]`]
+}
+
+function directNetworks({ withoutNetworks }: Redirection, family: FamilyRules['family']): readonly string[] {
+  const isOfFamily = (network: string) => isIPv6(network.split('/')[0] ?? '') === (family === 'ip6')
+  return [LOOPBACK[family], ...withoutNetworks.filter(isOfFamily)]
+}
+
+function at({ address, port }: NonNullable<Redirection['dns']>): string {
+  return `${address}:${port}`
+}
+
+function lines(all: readonly string[]): string {
+  return `${all.join('\n')}\n`
+}

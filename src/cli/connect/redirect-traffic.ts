@@ -1,22 +1,19 @@
 /**
- * `hanse connect redirect-traffic`: leads all connections of a machine, or of a network namespace, to its sidecar.
+ * `hanse connect redirect-traffic`: redirects the TCP traffic of a host or network namespace to its sidecar.
  */
-import { accessSync, constants } from 'node:fs'
-import { isIPv4 } from 'node:net'
-import { delimiter, join } from 'node:path'
-import { FirstBytes, parseHostPort, runProgram } from '#base'
+import { isIPv4, isIPv6 } from 'node:net'
+import { parseHostPort } from '#base'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import type { Command, CommandContext, Flags } from '../command.ts'
+import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { IPTABLES_JUMPS, iptablesRules, nftRules, type Redirection } from './redirect-rules.ts'
+import { installRules } from './packet-filter.ts'
+import type { Redirection } from './redirect-rules.ts'
 import { checkPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 
 export const OUTBOUND_PORT = 15_001
 const DNS_PORT = 53
 const MAX_PORT = 65_535
-const GRACE_MS = 1_000
-const OUTPUT_BYTES = 4_096
 /** What may stand for a user in a rule: nothing that a packet filter would read as more than one word. */
 const USER = /^(\d{1,10}|[A-Za-z_][\w.-]{0,31})$/
 
@@ -30,9 +27,13 @@ const user = (flag: string, text: string): string => {
   throw cliError('FLAG_VALUE', { flag, value: text, wanted: 'the name or number of a user' })
 }
 const network = (flag: string, text: string): string => {
-  const [address = '', length = '32', ...more] = text.split('/')
-  if (isIPv4(address) && /^\d{1,2}$/.test(length) && Number(length) <= 32 && more.length === 0) return text
-  throw cliError('FLAG_VALUE', { flag, value: text, wanted: 'a network of IPv4, such as 10.0.0.0/8' })
+  const [, address = '', length = '0'] = /^([\da-f.:]+)(?:\/(\d{1,3}))?$/i.exec(text) ?? []
+  if ((isIPv4(address) && Number(length) <= 32) || (isIPv6(address) && Number(length) <= 128)) return text
+  throw cliError('FLAG_VALUE', {
+    flag,
+    value: text,
+    wanted: 'a network of IPv4 or IPv6, such as 10.0.0.0/8 or fd00::/8',
+  })
 }
 
 /** What a proxy that is registered says of itself. */
@@ -86,74 +87,11 @@ function redirectionOf(flags: Flags, known: Known): Redirection {
   }
 }
 
-/** Runs the tools of one packet filter, in the namespace that is meant. */
-class Tools {
-  readonly #context: CommandContext
-
-  constructor(context: CommandContext) {
-    this.#context = context
-  }
-
-  has(program: string): boolean {
-    return (this.#context.env.PATH ?? '').split(delimiter).some((folder) => {
-      try {
-        accessSync(join(folder, program), constants.X_OK)
-        return true
-      } catch {
-        return false
-      }
-    })
-  }
-
-  /** @returns what was wrong; undefined when it worked */
-  async run(words: readonly string[], input = ''): Promise<string | undefined> {
-    const { env, signal, flags } = this.#context
-    const place = flags.string('netns')
-    const inside = place === undefined ? [] : ['nsenter', `--net=${place}`, '--']
-    const output = new FirstBytes(OUTPUT_BYTES)
-    const streams = { stdout: output, stderr: output }
-    const end = await runProgram({ words: [...inside, ...words], env, input, ...streams, signal, graceMs: GRACE_MS })
-    signal.throwIfAborted()
-    if (end.kind === 'exit' && end.code === 0) return undefined
-    return end.kind === 'failure' ? end.reason : output.text || `${words[0]} failed`
-  }
-
-  nft(wanted: Redirection): Promise<string | undefined> {
-    return this.run(['nft', '-f', '-'], nftRules(wanted))
-  }
-
-  async iptables(wanted: Redirection): Promise<string | undefined> {
-    const missing: string[] = []
-    for (const jump of IPTABLES_JUMPS) {
-      const problem = await this.run(['iptables', '-w', '-t', 'nat', '-C', ...jump.split(' ')])
-      if (problem !== undefined) missing.push(jump)
-    }
-    return this.run(['iptables-restore', '-w', '--noflush'], iptablesRules(wanted, missing))
-  }
-}
-
-/** Sets the rules with the first filter that works here. @throws REDIRECT_FAILED */
-async function redirect(context: CommandContext, wanted: Redirection): Promise<void> {
-  const tools = new Tools(context)
-  const problems: string[] = []
-  for (const [program, set] of [
-    ['nft', () => tools.nft(wanted)],
-    ['iptables-restore', () => tools.iptables(wanted)],
-  ] as const) {
-    if (!tools.has(program)) continue
-    const problem = await set()
-    if (problem === undefined) return
-    problems.push(problem)
-  }
-  const reason = problems.length === 0 ? 'neither nft nor iptables is in PATH' : problems.join('; ')
-  throw cliError('REDIRECT_FAILED', { reason })
-}
-
 export const command: Command = {
   name: 'connect redirect-traffic',
-  help: `Leads all TCP connections of this machine to its sidecar, whose \`proxy.mode\` is "transparent": what programs call is
-led to its outbound port, what calls them to its inbound port. Connections within the machine, those of the sidecar's own user and
-IPv6 are left alone. Needs root, and nftables or iptables. Called again, it replaces its rules.`,
+  help: `Redirects the host's TCP traffic to its sidecar, whose \`proxy.mode\` is "transparent": outbound connections to its
+outbound port, inbound connections to its inbound port. Loopback traffic and connections of the sidecar's own user are not
+redirected, and IPv6 only with -ipv6. Needs root, and nftables or iptables. A second run replaces the rules of the first.`,
   flags: {
     ...API_FLAGS,
     'proxy-id': {
@@ -179,13 +117,18 @@ IPv6 are left alone. Needs root, and nftables or iptables. Called again, it repl
     'exclude-uid': { kind: 'list', value: 'user', help: 'Another user whose connections are left alone' },
     'consul-dns-ip': { kind: 'string', value: 'address', help: 'Where questions for names are led; default nowhere' },
     'consul-dns-port': { kind: 'string', value: 'port', help: `Its port, default ${DNS_PORT}` },
+    ipv6: {
+      kind: 'bool',
+      help: 'Redirect IPv6 too, or block it if the kernel cannot. The sidecar accepts it with dual_stack in proxy.config',
+    },
     netns: { kind: 'string', value: 'path', help: 'Network namespace to do this in, such as /run/netns/web' },
   },
   async run(context) {
-    const { flags, print } = context
+    const { flags, print, warn } = context
     const id = flags.string('proxy-id')
     const apply = async (known: Known) => {
-      await redirect(context, redirectionOf(flags, known))
+      const ipv6 = await installRules(context, redirectionOf(flags, known), { ipv6: flags.bool('ipv6') })
+      if (ipv6 === 'block') warn('The kernel cannot redirect IPv6: TCP over IPv6 is blocked instead')
       print('Successfully applied traffic redirection rules')
       return 0
     }

@@ -4,6 +4,7 @@
  * Kubernetes starts it again in the same folder: with the same network where it was killed, and with a new one after the node has restarted.
  */
 import { existsSync, readdirSync } from 'node:fs'
+import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { Backoff, formatHostPort, HanseError, type HostPort, messageOf, systemClock, systemRandom } from '#base'
 import { HttpClient, type HttpClientOptions, listOf, type Question, segment, valuesOf } from '#client'
@@ -27,6 +28,7 @@ const ADMIN_PORT = 19_000
 interface Registered {
   readonly ID: string
   readonly Kind: string
+  readonly Address: string
   readonly Port: number
   readonly Proxy: { readonly DestinationServiceName: string }
 }
@@ -35,7 +37,7 @@ const servicesOf = (node: string): Question<{ readonly Services: readonly Regist
   kind: struct('NodeServices', {
     Services: listOf(
       struct('NodeService', {
-        ...{ ID: string, Kind: string, Port: int, Meta: map(string) },
+        ...{ ID: string, Kind: string, Address: string, Port: int, Meta: map(string) },
         Proxy: struct('Proxy', { DestinationServiceName: string }),
       }),
     ),
@@ -67,6 +69,7 @@ started with, and leads the pod's connections to them. The admission webhook sta
       help: 'What to log in with for one of several services, as soon as the file is there',
     },
     'proxy-uid': { kind: 'string', value: 'user', help: 'User of Envoy: all other connections are led to it' },
+    ipv6: { kind: 'bool', help: 'As of connect redirect-traffic' },
     'answer-lifecycle': { kind: 'bool', help: 'As of connect envoy' },
     'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'As of connect envoy' },
     'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'As of connect envoy' },
@@ -106,12 +109,14 @@ started with, and leads the pod's connections to them. The admission webhook sta
       if (caPem) write(caFile, caPem)
       const common = ['-http-addr', address, '-node-name', node, ...(caPem ? ['-ca-file', caFile] : [])]
       const isGateway = flags.bool('gateway')
-      for (const [index, { ID, Proxy: proxy }] of proxies.entries()) {
+      for (const [index, { ID, Address, Proxy: proxy }] of proxies.entries()) {
         const service = proxy.DestinationServiceName
         const itsToken = isGateway ? token : await persistently(context, () => logins.of(service))
         const own = { ...context, env: { ...env, CONSUL_HTTP_TOKEN: itsToken } }
         const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${service}`
-        const ready = ['-envoy-ready-bind-address', '0.0.0.0', '-envoy-ready-bind-port', String(READY_PORT + index)]
+        // The kubelet probes the pod's primary IP, which is the registered one.
+        const all = isIPv6(Address) ? '::' : '0.0.0.0'
+        const ready = ['-envoy-ready-bind-address', all, '-envoy-ready-bind-port', String(READY_PORT + index)]
         const admin = ['-admin-bind', `127.0.0.1:${ADMIN_PORT + index}`, '-grpc-addr', required('grpc-addr')]
         const metrics = METRICS.flatMap((flag) => (flags.has(flag) ? [`-${flag}`, required(flag)] : []))
         const lifecycle = flags.bool('answer-lifecycle') ? ['-answer-lifecycle'] : []
@@ -129,7 +134,8 @@ started with, and leads the pod's connections to them. The admission webhook sta
           flags.list(name).flatMap((value) => [`-${name}`, value]),
         )
         const own = { ...context, env: { ...env, CONSUL_HTTP_TOKEN: token } }
-        context.print(await printed(own, redirect, ['-proxy-id', proxies[0]?.ID ?? '', ...common, ...excluded]))
+        const words = ['-proxy-id', proxies[0]?.ID ?? '', `-ipv6=${flags.bool('ipv6')}`, ...common, ...excluded]
+        context.print(await printed(own, redirect, words))
       }
     } finally {
       client.close()

@@ -69,6 +69,7 @@ export interface Service extends KubeObject {
   readonly spec?: {
     readonly type?: string
     readonly clusterIP?: string
+    readonly clusterIPs?: readonly string[]
     readonly ports?: readonly { readonly name?: string; readonly port: number; readonly nodePort?: number }[]
   }
   readonly status?: {
@@ -85,6 +86,7 @@ export interface Pod extends KubeObject {
   readonly status?: {
     readonly phase?: string
     readonly podIP?: string
+    readonly podIPs?: readonly { readonly ip: string }[]
     readonly hostIP?: string
     readonly conditions?: readonly {
       readonly type: string

@@ -14,6 +14,7 @@ export const MARKS = {
   managedBy: `${PREFIX}connect-inject-managed-by`,
   servicePort: `${PREFIX}connect-service-port`,
   transparentProxyStatus: `${PREFIX}transparent-proxy-status`,
+  ipv6Status: `${PREFIX}transparent-proxy-ipv6-status`,
   exposedPaths: `${PREFIX}exposed-paths`,
 } as const
 

@@ -108,6 +108,7 @@ function marksOf({ metadata, spec }: InjectablePod, options: PodOptions) {
   return {
     [MARKS.status]: INJECTED,
     ...(transparentProxy ? { [MARKS.transparentProxyStatus]: 'enabled' } : {}),
+    ...(options.redirectsIPv6 ? { [MARKS.ipv6Status]: 'enabled' } : {}),
     ...(exposedPaths.length > 0 ? { [MARKS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
     ...(isSaid || port === undefined ? {} : { [MARKS.servicePort]: port }),
     ...(metrics.enabled
@@ -202,6 +203,7 @@ function initContainer(
         ? [
             ...(isRedirected ? [`-redirector=$(HOST_IP)`, `-redirector-port=${redirectorPort}`] : []),
             `-proxy-uid=${PROXY_USER}`,
+            ...(options.redirectsIPv6 ? ['-ipv6=true'] : []),
             ...open.map((port) => `-exclude-inbound-port=${port}`),
             ...excluded.outboundPorts.map((port) => `-exclude-outbound-port=${port}`),
             ...excluded.outboundCidrs.map((cidr) => `-exclude-outbound-cidr=${cidr}`),

@@ -14,6 +14,7 @@ export const InjectionSettings = struct('InjectionSettings', {
   denyNamespaces: list(string),
   transparentProxy: bool,
   overwriteProbes: bool,
+  redirectIPv6: bool,
   /** Where the redirector of each node listens, which leads the connections of pods to their proxies; 0: pods do it themselves. */
   redirectorPort: int,
   /** Whether Kubernetes knows init containers that keep running; it does from 1.29 on. */

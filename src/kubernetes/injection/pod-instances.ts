@@ -5,6 +5,8 @@
  * Names, IDs and marks are those of Consul, so that dashboards and scripts find them. A pod that is being deleted is unhealthy at
  * once: others stop to call it while it still answers.
  */
+import { isIPv6 } from 'node:net'
+import { formatHostPort } from '#base'
 import { isReady, type Service } from '../api/resources.ts'
 import { Annotations, INJECTED, MARKS } from './annotations.ts'
 import { SIDECAR_PORTS } from './injected-pod.ts'
@@ -120,18 +122,17 @@ interface Instance {
 }
 
 function registrationsOf(instance: Instance): readonly Registration[] {
-  const { id, name, port, index, found } = instance
-  const { transparentProxy, upstreams, exposedPaths, metrics } = instance.options
-  const clusterIP = found?.spec?.clusterIP ?? ''
-  const hasAddress = transparentProxy && clusterIP !== '' && clusterIP !== 'None'
-  const virtual = hasAddress ? { virtual: { Address: clusterIP, Port: found?.spec?.ports?.[0]?.port ?? 0 } } : {}
+  const { id, name, port, index } = instance
+  const { transparentProxy, upstreams, exposedPaths } = instance.options
+  const virtual = taggedAddressesOf(instance)
+  const Config = proxyConfigOf(instance)
   const proxy = {
     DestinationServiceName: name,
     DestinationServiceID: id,
     LocalServiceAddress: '127.0.0.1',
     ...(port > 0 ? { LocalServicePort: port } : {}),
     ...(transparentProxy ? { Mode: 'transparent' } : {}),
-    ...(metrics.enabled ? { Config: { envoy_prometheus_bind_addr: `0.0.0.0:${metrics.port + index}` } } : {}),
+    ...(Object.keys(Config).length > 0 ? { Config } : {}),
     Upstreams: upstreams.map((upstream) => ({
       DestinationType: upstream.kind,
       DestinationName: upstream.name,
@@ -154,6 +155,30 @@ function registrationsOf(instance: Instance): readonly Registration[] {
       instance,
     ),
   ]
+}
+
+/** The further addresses by which the transparent proxies of callers recognize the service. */
+function taggedAddressesOf({ pod, options, found, port }: Instance): object {
+  if (!options.transparentProxy) return {}
+  const { clusterIP, clusterIPs, ports } = found?.spec ?? {}
+  const tagged = (tag: string, Address: string | undefined, Port: number) =>
+    Address && Address !== 'None' ? { [tag]: { Address, Port } } : {}
+  const servicePort = ports?.[0]?.port ?? 0
+  return {
+    ...tagged('virtual', clusterIP, servicePort),
+    ...tagged('dual_stack_virtual', clusterIPs?.[1], servicePort),
+    ...(options.redirectsIPv6 ? tagged('dual_stack', pod.status?.podIPs?.[1]?.ip, port) : {}),
+  }
+}
+
+function proxyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Instance): object {
+  const { podIP = '', podIPs = [] } = pod.status ?? {}
+  const metricsAddress = formatHostPort(isIPv6(podIP) ? '::' : '0.0.0.0', metrics.port + index)
+  const hasIPv6 = isIPv6(podIP) || podIPs.some(({ ip }) => isIPv6(ip))
+  return {
+    ...(metrics.enabled ? { envoy_prometheus_bind_addr: metricsAddress } : {}),
+    ...(redirectsIPv6 && hasIPv6 ? { dual_stack: true } : {}),
+  }
 }
 
 /** A pod that nobody calls has no Service, and calls others all the same: as its ServiceAccount, or its first program. */

@@ -51,6 +51,7 @@ export interface PodOptions {
   readonly services: readonly PodService[]
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
+  readonly redirectsIPv6: boolean
   readonly exposedPaths: readonly ExposedPath[]
   /** None once they have been moved. */
   readonly movedProbes: readonly MovedProbe[]
@@ -105,6 +106,9 @@ export function podOptions(
   const transparentProxy = isStored
     ? annotations.text('transparent-proxy-status') === 'enabled'
     : annotations.bool('transparent-proxy', ofNamespace)
+  const redirectsIPv6 = isStored
+    ? annotations.text('transparent-proxy-ipv6-status') === 'enabled'
+    : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
   if (services.length > 1 && transparentProxy) {
     throw wrong('connect-service', annotations.text('connect-service'), 'one service, or transparent-proxy "false"')
@@ -115,6 +119,7 @@ export function podOptions(
     services,
     upstreams: upstreamsOf(annotations),
     transparentProxy,
+    redirectsIPv6: transparentProxy && redirectsIPv6,
     exposedPaths: isStored
       ? annotations.objects('exposed-paths').map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' }))
       : movedProbes,

@@ -21,7 +21,7 @@ const REQUEST_TIMEOUT_MS = 10_000
 const MAX_PODS = 64
 const POD = /^[a-z0-9-]{1,63}\/[a-z0-9.-]{1,253}$/
 /** What of a pod's own words is about its connections. */
-const WORD = /^-(proxy-uid|exclude-inbound-port|exclude-outbound-port|exclude-outbound-cidr|exclude-uid)=(.+)$/s
+const WORD = /^-(proxy-uid|ipv6|exclude-inbound-port|exclude-outbound-port|exclude-outbound-cidr|exclude-uid)=(.+)$/s
 
 export interface RedirectorDependencies {
   readonly api: Pick<KubeApi, 'get'>

@@ -100,6 +100,8 @@ export interface InstanceAddresses {
 
 /** Instances name the address of their whole service by this tag. */
 const SHARED_TAG = 'virtual'
+/** Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second IP. */
+const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
 
 /** Where a chain leads elsewhere, the service's own instances are not known, and have no addresses here. */
 export function addressesOf(
@@ -117,7 +119,16 @@ export function addressesOf(
   const distinct = (addresses: readonly (string | undefined)[]) =>
     [...new Set(addresses.flatMap((address) => (address && isIP(address) ? [address] : [])))].sort()
   return {
-    shared: distinct(instances.map(({ Service }) => Service?.TaggedAddresses?.[SHARED_TAG]?.Address)),
-    own: distinct(inMesh.map(({ Node, Service }) => Service?.Address || Node?.Address)),
+    shared: distinct(
+      instances.flatMap(({ Service }) =>
+        [SHARED_TAG, DUAL_STACK_TAGS.virtual].map((tag) => Service?.TaggedAddresses?.[tag]?.Address),
+      ),
+    ),
+    own: distinct(
+      inMesh.flatMap(({ Node, Service }) => [
+        Service?.Address || Node?.Address,
+        Service?.TaggedAddresses?.[DUAL_STACK_TAGS.instance]?.Address,
+      ]),
+    ),
   }
 }

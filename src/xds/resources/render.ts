@@ -4,6 +4,7 @@
 import type { ProxyRuleset, SidecarRuleset } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { destinationEndpoints, destinationRoutes } from './destinations.ts'
+import { withBothFamilies } from './dual-stack.ts'
 import { entranceResources } from './entrance.ts'
 import { exitResources } from './exit.ts'
 import { applicationClusters, exposedListeners, publicListener } from './inbound.ts'
@@ -29,11 +30,11 @@ function sidecarResources(ruleset: SidecarRuleset): ProxyResources {
     clusters: [...applicationClusters(ruleset), ...upstreamClusters(called), ...transparentClusters(ruleset)],
     endpoints: [...upstreamEndpoints(ruleset), ...destinationEndpoints(ruleset)],
     listeners: [
-      publicListener(ruleset),
+      withBothFamilies(ruleset, publicListener(ruleset)),
       ...exposedListeners(ruleset),
       ...ruleset.Upstreams.map(upstreamListener),
       ...(ruleset.Collector ? [upstreamListener(ruleset.Collector)] : []),
-      ...transparentListeners(ruleset),
+      ...transparentListeners(ruleset).map((listener) => withBothFamilies(ruleset, listener)),
     ],
     routes: distinct([...Upstreams.flatMap(upstreamRoutes), ...destinationRoutes(ruleset)]),
   }

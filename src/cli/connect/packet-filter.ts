@@ -1,0 +1,136 @@
+/**
+ * Installs redirection rules in a network namespace, with nftables or else iptables.
+ *
+ * IPv6 that should be redirected is never left open: it is blocked where the kernel cannot redirect it, and where the kernel can do
+ * neither, the installation fails unless the namespace has no IPv6 address.
+ */
+import { accessSync, constants } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { FirstBytes, runProgram } from '#base'
+import type { CommandContext } from '../command.ts'
+import { cliError } from '../errors.ts'
+import {
+  type FamilyRules,
+  iptablesJumps,
+  iptablesRules,
+  iptablesWithout,
+  NFT_WITHOUT_IPV6,
+  nftRules,
+  type Redirection,
+} from './redirect-rules.ts'
+
+const GRACE_MS = 1_000
+const OUTPUT_BYTES = 4_096
+const ACTIONS = ['redirect', 'block'] as const
+const IPV4: FamilyRules = { family: 'ip', action: 'redirect' }
+const IPTABLES = { ip: 'iptables', ip6: 'ip6tables' } as const
+/** Succeeds if the kernel has no IPv6, or lists addresses of the loopback interface only. */
+const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net/if_inet6; test $? = 1; }'
+
+/**
+ * Replaces the rules of the namespace that `-netns` names, or of this process.
+ *
+ * @returns the treatment of IPv6; undefined if it has no rules
+ * @throws REDIRECT_FAILED
+ */
+export async function installRules(
+  context: CommandContext,
+  wanted: Redirection,
+  { ipv6 }: { readonly ipv6: boolean },
+): Promise<FamilyRules['action'] | undefined> {
+  const filter = new PacketFilter(context, wanted)
+  if (ipv6) {
+    for (const action of ACTIONS) if (await filter.install([{ family: 'ip6', action }, IPV4])) return action
+  }
+  if ((!ipv6 || (await filter.hasNoIPv6())) && (await filter.install([IPV4]))) return undefined
+  throw cliError('REDIRECT_FAILED', {
+    reason: [...filter.problems].join('; ') || 'neither nft nor iptables is in PATH',
+  })
+}
+
+class PacketFilter {
+  /** The errors of all failed attempts. */
+  readonly problems = new Set<string>()
+  readonly #context: CommandContext
+  readonly #wanted: Redirection
+
+  constructor(context: CommandContext, wanted: Redirection) {
+    this.#context = context
+    this.#wanted = wanted
+  }
+
+  /** @returns whether one of the tools has installed the rules of all these families */
+  async install(families: readonly FamilyRules[]): Promise<boolean> {
+    for (const [program, install] of [
+      ['nft', () => this.#nft(families)],
+      ['iptables-restore', () => this.#iptables(families)],
+    ] as const) {
+      if (!this.#has(program)) continue
+      const problem = await install()
+      if (problem === undefined) return true
+      this.problems.add(problem)
+    }
+    return false
+  }
+
+  async hasNoIPv6(): Promise<boolean> {
+    return (await this.#run(['sh', '-c', HAS_NO_IPV6])) === undefined
+  }
+
+  async #nft(families: readonly FamilyRules[]): Promise<string | undefined> {
+    const rules = nftRules(this.#wanted, families)
+    const run = (input: string) => this.#run(['nft', '-f', '-'], input)
+    if (families.some(({ family }) => family === 'ip6')) return run(rules)
+    // A kernel that cannot delete the IPv6 rules of an earlier run has none.
+    return (await run(NFT_WITHOUT_IPV6 + rules)) && run(rules)
+  }
+
+  async #iptables(families: readonly FamilyRules[]): Promise<string | undefined> {
+    for (const rules of families) {
+      const input = iptablesRules(this.#wanted, rules, await this.#missingJumps(rules))
+      const problem = await this.#run([`${IPTABLES[rules.family]}-restore`, '-w', '--noflush'], input)
+      if (problem !== undefined) return problem
+    }
+    // An earlier run may have treated IPv6 differently.
+    for (const action of ACTIONS) {
+      if (families.some((rules) => rules.family === 'ip6' && rules.action === action)) continue
+      const missing = await this.#missingJumps({ family: 'ip6', action })
+      if (missing.length === 0) await this.#run(['ip6tables-restore', '-w', '--noflush'], iptablesWithout(action))
+    }
+    return undefined
+  }
+
+  async #missingJumps({ family, action }: FamilyRules): Promise<readonly string[]> {
+    const { table, jumps } = iptablesJumps(action)
+    const missing: string[] = []
+    for (const jump of jumps) {
+      const problem = await this.#run([IPTABLES[family], '-w', '-t', table, '-C', ...jump.split(' ')])
+      if (problem !== undefined) missing.push(jump)
+    }
+    return missing
+  }
+
+  #has(program: string): boolean {
+    return (this.#context.env.PATH ?? '').split(delimiter).some((folder) => {
+      try {
+        accessSync(join(folder, program), constants.X_OK)
+        return true
+      } catch {
+        return false
+      }
+    })
+  }
+
+  /** @returns the error; undefined on success */
+  async #run(words: readonly string[], input = ''): Promise<string | undefined> {
+    const { env, signal, flags } = this.#context
+    const namespace = flags.string('netns')
+    const inside = namespace === undefined ? [] : ['nsenter', `--net=${namespace}`, '--']
+    const output = new FirstBytes(OUTPUT_BYTES)
+    const streams = { stdout: output, stderr: output }
+    const end = await runProgram({ words: [...inside, ...words], env, input, ...streams, signal, graceMs: GRACE_MS })
+    signal.throwIfAborted()
+    if (end.kind === 'exit' && end.code === 0) return undefined
+    return end.kind === 'failure' ? end.reason : output.text || `${words[0]} failed`
+  }
+}

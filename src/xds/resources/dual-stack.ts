@@ -1,0 +1,18 @@
+/**
+ * Dual-stack sidecars (`dual_stack` in the proxy's `Config`): the listeners that receive redirected connections accept both IP families.
+ *
+ * It is opt-in because Envoy rejects a listener if it cannot bind one of its addresses, as on a host without IPv6.
+ */
+import { isIPv6 } from 'node:net'
+import type { SidecarRuleset } from '#mesh'
+import type { Listener } from './kinds.ts'
+import { addressOf } from './values.ts'
+
+/** The listener, also bound to the other IP family: to its loopback address for a listener on loopback, else to all its addresses. */
+export function withBothFamilies({ Config }: SidecarRuleset, listener: Listener): Listener {
+  const { address = '', port_value: Port = 0 } = listener.address?.socket_address ?? {}
+  if (String(Config['dual_stack']) !== 'true' || address === '') return listener
+  const [loopback, all] = isIPv6(address) ? ['127.0.0.1', '0.0.0.0'] : ['::1', '::']
+  const Address = address === '::1' || address.startsWith('127.') ? loopback : all
+  return { ...listener, additional_addresses: [{ address: addressOf({ Address, Port }) }] }
+}
