@@ -106,7 +106,7 @@ async function transparentPod(context: TestContext) {
     const streams = { stdin: Readable.from([]), stdout, stderr, signal: AbortSignal.timeout(20_000) }
     return run([...words, `-http-addr=${address}`, '-grpc-addr=127.0.0.1:8502'], { env: { PATH: folder }, ...streams })
   }
-  const timesRedirected = () => readFileSync(join(folder, 'nft.rules'), 'utf8').match(/^delete table/gm)?.length
+  const timesRedirected = () => readFileSync(join(folder, 'nft.rules'), 'utf8').match(/^delete table ip /gm)?.length
   return { folder, prepare, timesRedirected }
 }
 
