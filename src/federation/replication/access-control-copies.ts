@@ -27,7 +27,7 @@ import { type Difference, type Round, textIn } from './replication.ts'
 /** Objects per transaction, where each may be written by itself; each takes a few of its keys. */
 const OBJECTS_PER_COMMIT = 16
 /** Most objects that change at one moment; the store takes little more. */
-const OBJECTS_AT_ONCE = 900
+export const OBJECTS_AT_ONCE = 900
 /**
  * How often the primary is asked again because something has changed between its answers. One in which policies change all the time
  * is copied from different moments then: else what is revoked there would never be revoked here.
@@ -112,14 +112,14 @@ export class AccessControlCopies {
 
   /** Copies all that differs. @param isNeeded - whether something still does when it is our turn */
   copyAll(round: Round, isNeeded: () => boolean): Promise<void> {
-    return this.#inTurn(round, async () => {
+    return this.inTurn(round, async () => {
       if (isNeeded()) await this.#copyAll(round)
     })
   }
 
   /** Copies tokens that differ, and all else where what they link to differs, too. */
   copyTokens({ deletions, upserts }: Difference<ListedToken>, round: Round): Promise<void> {
-    return this.#inTurn(round, async () => {
+    return this.inTurn(round, async () => {
       // Revoked ones go though the primary hides the secrets of others, which are not copied then.
       const isDone =
         (await this.#copyTokens({ deletions, upserts: [] }, round)) &&
@@ -137,7 +137,8 @@ export class AccessControlCopies {
     signal.throwIfAborted()
   }
 
-  async #inTurn(round: Round, copy: () => Promise<void>): Promise<void> {
+  /** Runs `copy` when no other write of replicated ACL objects is in progress. */
+  async inTurn(round: Round, copy: () => Promise<void>): Promise<void> {
     const before = this.#turn
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#turn = promise
@@ -378,6 +379,6 @@ function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
 }
 
 /** Returns a record without the primary's indexes, because our own commit sets them. */
-function asCopy<T extends object>(record: T): T {
+export function asCopy<T extends object>(record: T): T {
   return { ...record, CreateIndex: 0, ModifyIndex: 0 }
 }

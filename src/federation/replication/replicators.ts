@@ -37,6 +37,7 @@ import {
   type ReplicationStatus,
   Replicator,
 } from './replication.ts'
+import { TokenAudit } from './token-audit.ts'
 
 const NS_PER_MS = 1e6
 /**
@@ -64,6 +65,7 @@ export class Replicators {
   readonly #dependencies: ReplicatorsDependencies
   readonly #replicators: RunningReplicator[] = []
   #told: Readonly<Record<string, ReplicationStatus>> = {}
+  #audit: TokenAudit | undefined
   #forget = () => {}
   #term = 0
 
@@ -84,7 +86,7 @@ export class Replicators {
   }
 
   #startAll(endpoints: Endpoints): void {
-    const { state, requireFederationStates } = this.#dependencies
+    const { state, requireFederationStates, identity, clock, log } = this.#dependencies
     const waiting = (minIndex: number) => ({
       Datacenter: this.#primaryDatacenter,
       ...(minIndex === 0
@@ -98,7 +100,8 @@ export class Replicators {
     })
     const asking = (minIndex: number) => ({ Token: replicationToken(endpoints.acl), ...waiting(minIndex) })
     const term = new CopyingTerm(state)
-    const replicate = <T extends Copied>(type: ReplicatedType<T>) => this.#replicate(type, term, endpoints)
+    const replicate = <T extends Copied>(type: ReplicatedType<T>, audit?: TokenAudit) =>
+      this.#replicate(type, term, endpoints, audit)
     replicate(
       replicatedFederationStates(state, async (minIndex, round) => {
         requireFederationStates()
@@ -129,9 +132,16 @@ export class Replicators {
     const tokens = replicatesTokens ? globalTokens({ endpoints, asking }) : anonymousToken(endpoints, waiting)
     const copies = new AccessControlCopies({ state, endpoints, asking, tokens })
     const dependencies = { state, endpoints, asking, copies }
-    replicate(replicatedPolicies(dependencies))
-    replicate(replicatedRoles(dependencies))
-    replicate(replicatedTokens(replicatesTokens ? 'acl-tokens' : 'acl-anonymous', tokens, dependencies))
+    const audit = new TokenAudit({
+      ...{ state, endpoints, copies, term, clock },
+      primaryDatacenter: this.#primaryDatacenter,
+      confirmPrimary: (signal) => identity.confirm(endpoints, signal),
+      log: log.named('replication'),
+    })
+    this.#audit = audit
+    replicate(replicatedPolicies(dependencies), audit)
+    replicate(replicatedRoles(dependencies), audit)
+    replicate(replicatedTokens(replicatesTokens ? 'acl-tokens' : 'acl-anonymous', tokens, dependencies), audit)
   }
 
   /** Asks again at once when somebody has decided which primary is copied. */
@@ -151,6 +161,7 @@ export class Replicators {
 
   stop(): void {
     this.#forget()
+    this.#audit?.cancel()
     for (const replicator of this.#replicators.splice(0)) replicator.stop()
   }
 
@@ -161,6 +172,7 @@ export class Replicators {
 
   /** Compares everything again, after a restore or with another token, which may see more or less. */
   again(): void {
+    this.#audit?.cancel()
     for (const replicator of this.#replicators) replicator.again()
   }
 
@@ -235,9 +247,14 @@ export class Replicators {
     return aclReplicationStatus(this.#primaryDatacenter, new Map(Object.entries(this.status)))
   }
 
-  #replicate<T extends Copied>(type: ReplicatedType<T>, term: CopyingTerm, endpoints: Endpoints): void {
+  #replicate<T extends Copied>(
+    type: ReplicatedType<T>,
+    term: CopyingTerm,
+    endpoints: Endpoints,
+    audit: TokenAudit | undefined,
+  ): void {
     const { clock, random, log, metrics, locator, identity } = this.#dependencies
-    const replicator = new Replicator(type, {
+    const replicator: Replicator<T> = new Replicator(type, {
       clock,
       random,
       log: log.named('replication'),
@@ -248,6 +265,8 @@ export class Replicators {
         if (error === undefined) locator.replicationSucceeded()
         // A primary that refuses, or a token that is missing here, says nothing against the gateways on the way.
         else if (netError.is(error)) locator.replicationFailed()
+        const { failingSinceWallMs } = replicator.status
+        if (failingSinceWallMs !== undefined) audit?.replicationFailed(error, clock.wallMs() - failingSinceWallMs)
       },
     })
     this.#replicators.push(replicator)

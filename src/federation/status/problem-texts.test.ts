@@ -89,6 +89,12 @@ test('diagnoseNotCopied() says each reason once, and that the replication token 
   assert.doesNotMatch(diagnoseNotCopied({ 'config-entries': 'EOF' }, SECONDARY).Hint, /token/)
 })
 
+test('diagnoseNotCopied() warns about revocations where ACLs or intentions are not replicated', () => {
+  const messageOf = (type: string) => diagnoseNotCopied({ [type]: 'EOF' }, SECONDARY).Message
+  for (const type of ['acl-tokens', 'config-entries']) assert.match(messageOf(type), /revocations do not arrive/)
+  assert.doesNotMatch(messageOf('federation-states'), /revocations/)
+})
+
 test('diagnoseReplaced() names the cluster that was copied, where it had an ID and is another one', () => {
   const copied = (ClusterID: string) =>
     diagnoseReplaced(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message

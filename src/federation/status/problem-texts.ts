@@ -146,9 +146,13 @@ export function diagnoseNotCopied(
   const types = new Map<string, string[]>()
   for (const [type, reason] of Object.entries(reasons)) types.set(reason, [...(types.get(reason) ?? []), type])
   const each = [...types].map(([reason, names]) => `${names.join(', ')}: ${reason}`)
+  const isAboutAccess = Object.keys(reasons).some((type) => type.startsWith('acl-') || type === 'config-entries')
+  const revocations = isAboutAccess
+    ? 'revocations do not arrive (only global tokens are still checked against the primary, one by one), and '
+    : ''
   return {
     Code: 'NOT_COPIED',
-    Message: `Copying from primary datacenter "${primaryDatacenter}": what changes there does not arrive in "${datacenter}": ${each.join('; ')}`,
+    Message: `Copying from primary datacenter "${primaryDatacenter}": ${revocations}what changes there does not arrive in "${datacenter}": ${each.join('; ')}`,
     Hint: /ACL not found|Permission denied|replication token/.test(each.join())
       ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and may read all: hanse acl set-agent-token replication TOKEN`
       : `see that the servers of "${primaryDatacenter}" work, and their logs`,

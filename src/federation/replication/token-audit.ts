@@ -1,0 +1,258 @@
+/**
+ * Revocation while ACL replication is broken and the primary is reachable.
+ *
+ * Replication needs the replication token, so it cannot report that this very token was deleted, nor anything after that. But a
+ * token may always read itself. The leader therefore reads each replicated token from the primary by its own secret, deletes those
+ * that the primary does not know, and updates the others together with their policies and roles. The result is written to the store,
+ * so it holds on every server, and also when the primary becomes unreachable later.
+ *
+ * The audit changes nothing unless the primary is the one that the tokens were replicated from (primary-identity.ts). It never uses
+ * one token's permissions to read other objects: intentions, and policies that only local tokens link to, wait for replication.
+ */
+import { ANONYMOUS_ACCESSOR, aclError } from '#acl'
+import { type Clock, type Logger, messageOf } from '#base'
+import { type ACLPolicy, type ACLRole, type ACLToken, ACLTokenGetRequest, codecError } from '#codec'
+import { acl, type Endpoints, endpointError } from '#endpoints'
+import { netError } from '#net'
+import type { State } from '#state'
+import { federationError } from '../errors.ts'
+import {
+  type AccessControlCopies,
+  asCopy,
+  heldTokens,
+  OBJECTS_AT_ONCE,
+  samePolicy,
+  sameRole,
+  sameToken,
+} from './access-control-copies.ts'
+import type { CopyingTerm } from './copying-term.ts'
+import { changes, writeCopies } from './replicated-writes.ts'
+import type { Round } from './replication.ts'
+
+/** Concurrent reads, and deletions per transaction. */
+const BATCH_SIZE = 16
+/** Shortest pause between two audits. A long audit is followed by a pause of its own length, to bound the load on the primary. */
+const MIN_PAUSE_MS = 2_000
+/** Failures other than a denial start an audit only after this time: most are a leader election in the primary. */
+const TRANSIENT_FAILURE_MS = 10_000
+/** How often tokens are read again because one of their policies or roles changed during the audit. */
+const MAX_REREADS = 4
+
+/** A token with its policies and roles, as the primary had them at one moment. */
+interface ExpandedToken {
+  readonly token: ACLToken
+  readonly policies: readonly ACLPolicy[]
+  readonly roles: readonly ACLRole[]
+  /** IDs of deleted policies that its roles still link to. */
+  readonly deletedPolicies: readonly string[]
+}
+
+export interface TokenAuditDependencies {
+  readonly primaryDatacenter: string
+  readonly state: State
+  readonly endpoints: Endpoints
+  readonly copies: Pick<AccessControlCopies, 'inTurn'>
+  readonly term: Pick<CopyingTerm, 'begin' | 'end'>
+  /** @throws where the primary is not the one that is replicated, or is unreachable */
+  readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
+  readonly clock: Clock
+  readonly log: Logger
+}
+
+/** Checks the replicated tokens against the primary, one by one, for as long as ACL replication fails. */
+export class TokenAudit {
+  readonly #dependencies: TokenAuditDependencies
+  #running: AbortController | undefined
+  #notBeforeMs = Number.NEGATIVE_INFINITY
+
+  constructor(dependencies: TokenAuditDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /** Starts an audit if one is due. Called after each failed round of ACL replication. */
+  replicationFailed(error: unknown, failingForMs: number): void {
+    if (this.#running || this.#dependencies.clock.nowMs() < this.#notBeforeMs || netError.is(error)) return
+    if (!isDenial(error) && failingForMs < TRANSIENT_FAILURE_MS) return
+    this.#running = new AbortController()
+    void this.#run(this.#running.signal)
+  }
+
+  /** Cancels the audit in progress, which replication would have to wait for. */
+  cancel(): void {
+    this.#running?.abort(new Error('the token audit was cancelled'))
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { clock, log, term, copies, confirmPrimary } = this.#dependencies
+    const startedMs = clock.nowMs()
+    let since: number | undefined
+    try {
+      since = await term.begin()
+      const round: Round = {
+        signal,
+        internal: true,
+        since,
+        confirmPrimary: () => confirmPrimary(signal),
+        onUnreadable: (_, error) => log.debug('token audit skipped an ACL object', { error: messageOf(error) }),
+      }
+      await copies.inTurn(round, () => this.#audit(round))
+    } catch (error) {
+      if (federationError.is(error, 'REPLICATED_ELSEWHERE')) term.end(since)
+      log.debug('token audit failed', { error: messageOf(error) })
+    } finally {
+      this.#notBeforeMs = clock.nowMs() + Math.max(MIN_PAUSE_MS, clock.nowMs() - startedMs)
+      this.#running = undefined
+    }
+  }
+
+  async #audit(round: Round): Promise<void> {
+    const { state, endpoints } = this.#dependencies
+    // First, because the requests carry secrets.
+    await round.confirmPrimary()
+    const held = heldTokens(state)
+    if (!(await this.#wereReplicated(held, round))) return
+    const replicationToken = endpoints.acl.replicationToken()
+    const isReplicationToken = ({ SecretID }: ACLToken) => Number(SecretID === replicationToken)
+    const ordered = held.toSorted((one, other) => isReplicationToken(other) - isReplicationToken(one))
+    let valid = await this.#deleteRevoked(ordered, round)
+    // A newer policy beside an older token could grant what the token never had in the primary.
+    for (let rereads = 0; rereads < MAX_REREADS; rereads++) {
+      const outdated = withOutdatedLinks(valid)
+      if (outdated.size === 0) break
+      const reread = await this.#deleteRevoked(
+        [...outdated].map(({ token }) => token),
+        round,
+      )
+      valid = [...valid.filter((each) => !outdated.has(each)), ...reread]
+    }
+    await this.#update(valid, round)
+  }
+
+  /**
+   * Whether the tokens came from this primary: then the anonymous token is the primary's, too. They did not between
+   * `follow-primary` and the first replication, when the operator still needs a token to set the new replication token.
+   */
+  async #wereReplicated(held: readonly ACLToken[], round: Round): Promise<boolean> {
+    const ours = held.find(({ AccessorID }) => AccessorID === ANONYMOUS_ACCESSOR)
+    if (ours === undefined) return false
+    const theirs = await this.#read(ours, round)
+    return typeof theirs === 'object' && Date.parse(theirs.token.CreateTime) === Date.parse(ours.CreateTime)
+  }
+
+  /** @returns the tokens that are still valid, as the primary has them */
+  async #deleteRevoked(tokens: readonly ACLToken[], round: Round): Promise<ExpandedToken[]> {
+    const { state, log } = this.#dependencies
+    const valid: ExpandedToken[] = []
+    const failures: unknown[] = []
+    // One token that the primary fails on must not keep the tokens after it valid.
+    const skip = (error: unknown) => {
+      if (round.signal.aborted || netError.is(error)) throw error
+      failures.push(error)
+      return 'unreadable' as const
+    }
+    const revokedOf = async (batch: readonly ACLToken[]) => {
+      const results = await Promise.all(batch.map((token) => this.#read(token, round).catch(skip)))
+      valid.push(...results.filter((result) => typeof result === 'object'))
+      return batch.filter(({ AccessorID }, at) => results[at] === 'revoked' && AccessorID !== ANONYMOUS_ACCESSOR)
+    }
+    for (let from = 0; from < tokens.length; from += BATCH_SIZE) {
+      const suspects = await revokedOf(tokens.slice(from, from + BATCH_SIZE))
+      if (suspects.length === 0) continue
+      // "Not found" does not identify its sender, and the primary may lose or restore its data at any moment.
+      await round.confirmPrimary()
+      const revoked = await revokedOf(suspects)
+      await round.confirmPrimary()
+      const deletions = changes(revoked, (tx, { AccessorID }) => {
+        if (tx.aclTokens.get(AccessorID)?.Local === false) tx.deleteAclToken(AccessorID)
+      })
+      await writeCopies(state, deletions, BATCH_SIZE, round)
+      for (const { AccessorID: accessor } of revoked) {
+        log.info('deleted a token that the primary has revoked while ACL replication fails', { accessor })
+      }
+    }
+    if (failures.length > 0) throw failures[0]
+    return valid
+  }
+
+  async #read(own: ACLToken, round: Round): Promise<ExpandedToken | 'revoked' | 'unreadable'> {
+    const { endpoints, primaryDatacenter: Datacenter } = this.#dependencies
+    round.signal.throwIfAborted()
+    const bySecret = { TokenID: own.SecretID, TokenIDType: 'secret', Expanded: true }
+    const args = ACLTokenGetRequest.of({ Datacenter, ...bySecret, RequireConsistent: true })
+    try {
+      const response = await endpoints.call(acl.tokenRead, args, { signal: round.signal, internal: true })
+      const { Token: token, ExpandedPolicies, ExpandedRoles, SourceRoots } = response
+      // The secret may belong to a new token by now, which the resolver looks up in the primary.
+      if (token === null || token.Local || token.AccessorID !== own.AccessorID) return 'revoked'
+      const roles = ExpandedRoles ?? []
+      // Consul also expands identities into policies, which are not stored.
+      const linked = new Set([token, ...roles].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
+      const policies = (ExpandedPolicies ?? []).filter(({ ID }) => linked.has(ID))
+      // Only Hanse, which sets SourceRoots, is known to expand every linked policy that exists.
+      const deletedPolicies = SourceRoots ? [...linked].filter((id) => !policies.some(({ ID }) => ID === id)) : []
+      return { token: { ...token, SecretID: own.SecretID }, policies, roles, deletedPolicies }
+    } catch (error) {
+      if (aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))) return 'revoked'
+      if (!codecError.is(error)) throw error
+      round.onUnreadable(own, error)
+      return 'unreadable'
+    }
+  }
+
+  /** Writes the tokens, policies and roles that differ, in one transaction where they fit. */
+  async #update(valid: readonly ExpandedToken[], round: Round): Promise<void> {
+    const { state, log } = this.#dependencies
+    const differs = <T>(own: T | undefined, theirs: T, isSame: (own: T, theirs: T) => boolean) =>
+      own === undefined || !isSame(own, theirs)
+    const deletedIds = new Set(valid.flatMap(({ deletedPolicies }) => deletedPolicies))
+    const { deleted, policies, roles, tokens } = state.read((tx) => ({
+      deleted: [...deletedIds].flatMap((id) => tx.aclPolicies.get(id) ?? []),
+      policies: newest(valid.flatMap((each) => each.policies)).filter(
+        (policy) => !deletedIds.has(policy.ID) && differs(tx.aclPolicies.get(policy.ID), policy, samePolicy),
+      ),
+      roles: newest(valid.flatMap((each) => each.roles)).filter((role) =>
+        differs(tx.aclRoles.get(role.ID), role, sameRole),
+      ),
+      tokens: valid
+        .map(({ token }) => token)
+        .filter((token) => differs(tx.aclTokens.get(token.AccessorID), token, sameToken)),
+    })).value
+    const updates = [
+      ...changes(policies, (tx, policy) => tx.putAclPolicy(asCopy(policy))),
+      ...changes(roles, (tx, role) => tx.putAclRole(asCopy(role))),
+      ...changes(tokens, (tx, token) => {
+        if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(asCopy(token))
+      }),
+    ].sort((one, other) => one.record.ModifyIndex - other.record.ModifyIndex)
+    updates.push(...changes(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))
+    if (updates.length === 0) return
+    await round.confirmPrimary()
+    await writeCopies(state, updates, OBJECTS_AT_ONCE, round)
+    log.debug('token audit updated ACL objects', { count: updates.length })
+  }
+}
+
+/** Whether replication failed because of the replication token. */
+function isDenial(error: unknown): boolean {
+  return (
+    endpointError.is(error, 'REMOTE_REFUSED') ||
+    federationError.is(error, 'REPLICATION_TOKEN_MISSING') ||
+    federationError.is(error, 'REPLICATION_TOKEN_TOO_WEAK')
+  )
+}
+
+/** Returns the newest version of each object. */
+function newest<T extends { readonly ID: string; readonly ModifyIndex: number }>(objects: readonly T[]): T[] {
+  const byId = new Map<string, T>()
+  for (const object of objects) {
+    if (object.ModifyIndex >= (byId.get(object.ID)?.ModifyIndex ?? 0)) byId.set(object.ID, object)
+  }
+  return [...byId.values()]
+}
+
+/** Returns the tokens that were read with an older version of a policy or role than another token. */
+function withOutdatedLinks(tokens: readonly ExpandedToken[]): ReadonlySet<ExpandedToken> {
+  const linksOf = ({ policies, roles }: ExpandedToken) => [...policies, ...roles]
+  const versions = new Map(newest(tokens.flatMap(linksOf)).map(({ ID, ModifyIndex }) => [ID, ModifyIndex]))
+  return new Set(tokens.filter((each) => linksOf(each).some(({ ID, ModifyIndex }) => ModifyIndex !== versions.get(ID))))
+}
