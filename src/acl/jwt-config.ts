@@ -29,7 +29,7 @@ export const MAX_CONFIG_KEYS = 64
 export interface JwtConfig {
   readonly keys: KeyPlace
   readonly algorithms: readonly string[]
-  /** The issuer that tokens must name; when it is empty, any issuer that has the keys will do. */
+  /** The issuer that tokens must name; when it is empty, the discovered issuer, or any issuer without discovery. */
   readonly boundIssuer: string
   /** The audiences of which a token must name one; when there are none, any audience will do. */
   readonly boundAudiences: readonly string[]

@@ -2,12 +2,13 @@
  * Public keys that JWTs are verified with: from a config, from a JWK set at an address, or from an issuer's discovery.
  *
  * Fetched keys are kept for a while. A token that none of them fits makes one new fetch, so that a provider's rotation
- * is seen at once, but at most one in `KEYS_REFETCH_MS`, since anyone can send a token.
+ * is seen at once, but at most one in `KEYS_REFETCH_MS`, since anyone can send a token. Concurrent logins share one
+ * fetch. Failed fetches back off, and the cached keys stay valid for up to `KEYS_STALE_MS`.
  *
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import { type Clock, HANSE_VERSION } from '#base'
+import { type BackoffLimits, type Clock, HANSE_VERSION } from '#base'
 import type { JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
 import { jsonObject, textAt, valueAt } from './json-path.ts'
@@ -26,9 +27,13 @@ export type KeyPlace =
   /** A JWK set by its address, or an issuer whose discovery document names it. */
   | { readonly type: 'jwks' | 'discovery'; readonly url: string; readonly caPem: string | undefined }
 
-/** How long fetched keys count. */
+/** How long fetched keys are used before they are fetched again. */
 export const KEYS_KEPT_MS = 5 * 60_000
-/** Shortest time between two fetches. */
+/** How long fetched keys are used while the provider fails. Bounded, because it may have withdrawn one. */
+export const KEYS_STALE_MS = 60 * 60_000
+/** Backoff after failed fetches. */
+export const KEYS_RETRY: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
+/** Shortest time between a successful fetch and the next one. */
 export const KEYS_REFETCH_MS = 10_000
 /** Most keys of a set that are looked at. */
 export const MAX_SET_KEYS = 128
@@ -69,18 +74,24 @@ function keyOfJwk(jwk: JsonValue): VerificationKey | undefined {
   }
 }
 
-interface Fetched {
-  readonly atMs: number
+/** The keys of an auth method. */
+export interface KeySet {
   readonly keys: readonly VerificationKey[]
+  /** The issuer that the discovery document names; undefined without discovery. */
+  readonly issuer: string | undefined
 }
 
+type RemotePlace = Exclude<KeyPlace, { readonly type: 'keys' }>
+
+/** Caches the keys of one auth method. */
 export class KeySource {
   readonly #place: KeyPlace
   readonly #transport: HttpTransport
   readonly #clock: Clock
-  #fetched: Fetched | undefined
-  #fetching: Promise<Fetched> | undefined
-  #lastFetchMs = Number.NEGATIVE_INFINITY
+  #cached: { readonly atMs: number; readonly set: KeySet } | undefined
+  #fetching: Promise<KeySet> | undefined
+  /** Set while the last fetch has failed. */
+  #failure: { readonly error: unknown; readonly pauseMs: number; readonly retryAtMs: number } | undefined
 
   constructor(place: KeyPlace, dependencies: { readonly transport: HttpTransport; readonly clock: Clock }) {
     this.#place = place
@@ -88,49 +99,71 @@ export class KeySource {
     this.#clock = dependencies.clock
   }
 
-  /** @throws Error when keys cannot be fetched */
-  async keys(): Promise<readonly VerificationKey[]> {
-    if (this.#place.type === 'keys') return this.#place.keys
-    const known = this.#fetched
-    if (known !== undefined && this.#clock.nowMs() - known.atMs < KEYS_KEPT_MS) return known.keys
-    return (await this.#fetch()).keys
+  /** @throws Error when keys cannot be fetched and none are cached */
+  async keys(): Promise<KeySet> {
+    const place = this.#place
+    if (place.type === 'keys') return { keys: place.keys, issuer: undefined }
+    const fresh = this.#cachedWithin(KEYS_KEPT_MS)
+    if (fresh) return fresh
+    const stale = this.#cachedWithin(KEYS_STALE_MS)
+    if (!stale) return await this.#fetch(place)
+    const refreshed = this.#fetch(place).catch(() => stale)
+    // During an outage, logins do not wait for the timeout of each retry.
+    return this.#failure ? stale : await refreshed
   }
 
-  /** Keys that may be newer than those of `keys()`; undefined where asking again is of no use now. */
-  async newerKeys(): Promise<readonly VerificationKey[] | undefined> {
-    if (this.#place.type === 'keys') return undefined
-    if (this.#clock.nowMs() - this.#lastFetchMs < KEYS_REFETCH_MS) return undefined
-    return (await this.#fetch()).keys
+  /**
+   * Returns keys that are newer than those that failed to verify a token; undefined where it is too early to fetch again.
+   *
+   * @throws Error when keys cannot be fetched
+   */
+  async newerKeys(tried: KeySet): Promise<KeySet | undefined> {
+    const place = this.#place
+    if (place.type === 'keys') return undefined
+    const recent = this.#cachedWithin(KEYS_REFETCH_MS)
+    if (!recent) return await this.#fetch(place)
+    return recent === tried ? undefined : recent
   }
 
-  /** Fetches the keys; all who wait for them share one fetch. */
-  #fetch(): Promise<Fetched> {
-    this.#fetching ??= this.#ask().finally(() => {
+  #cachedWithin(maxAgeMs: number): KeySet | undefined {
+    const cached = this.#cached
+    return cached && this.#clock.nowMs() - cached.atMs < maxAgeMs ? cached.set : undefined
+  }
+
+  /** Joins the fetch in progress or starts one. During the backoff after a failure, rejects with that failure. */
+  #fetch(place: RemotePlace): Promise<KeySet> {
+    if (this.#failure && this.#clock.nowMs() < this.#failure.retryAtMs) return Promise.reject(this.#failure.error)
+    this.#fetching ??= this.#refresh(place).finally(() => {
       this.#fetching = undefined
     })
     return this.#fetching
   }
 
-  async #ask(): Promise<Fetched> {
-    this.#lastFetchMs = this.#clock.nowMs()
-    const place = this.#place
-    if (place.type === 'keys') return { atMs: this.#lastFetchMs, keys: place.keys }
-    const url = place.type === 'jwks' ? place.url : await this.#discover(place.url, place.caPem)
-    const keys = keysOfSet(await this.#get(url, place.caPem))
-    if (keys === undefined) throw new Error(`"${url}" answered with something that is no JWK set`)
-    this.#fetched = { atMs: this.#lastFetchMs, keys }
-    return this.#fetched
+  async #refresh({ type, url, caPem }: RemotePlace): Promise<KeySet> {
+    try {
+      const { jwksUrl, issuer } =
+        type === 'jwks' ? { jwksUrl: url, issuer: undefined } : await this.#discover(url, caPem)
+      const keys = keysOfSet(await this.#get(jwksUrl, caPem))
+      if (keys === undefined) throw new Error(`"${jwksUrl}" answered with something that is no JWK set`)
+      this.#cached = { atMs: this.#clock.nowMs(), set: { keys, issuer } }
+      this.#failure = undefined
+      return this.#cached.set
+    } catch (error) {
+      const pauseMs = Math.min(KEYS_RETRY.maxMs, this.#failure ? 2 * this.#failure.pauseMs : KEYS_RETRY.minMs)
+      this.#failure = { error, pauseMs, retryAtMs: this.#clock.nowMs() + pauseMs }
+      throw error
+    }
   }
 
-  async #discover(issuer: string, caPem: string | undefined): Promise<string> {
-    const base = issuer.replace(/\/+$/, '')
+  async #discover(url: string, caPem: string | undefined): Promise<{ jwksUrl: string; issuer: string }> {
+    const base = url.replace(/\/+$/, '')
     const document = jsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
-    if (document === undefined) throw new Error(`"${issuer}" answered with something that is no discovery document`)
-    const named = textAt(document, ['issuer'])
-    if (named.replace(/\/+$/, '') !== base) throw new Error(`"${issuer}" names another issuer: "${named}"`)
-    const url = textAt(document, ['jwks_uri'])
-    if (!url.startsWith('https://')) throw new Error(`"${issuer}" names no jwks_uri that begins with https://`)
-    return url
+    if (document === undefined) throw new Error(`"${url}" answered with something that is no discovery document`)
+    const issuer = textAt(document, ['issuer'])
+    if (issuer.replace(/\/+$/, '') !== base) throw new Error(`"${url}" names another issuer: "${issuer}"`)
+    const jwksUrl = textAt(document, ['jwks_uri'])
+    if (!jwksUrl.startsWith('https://')) throw new Error(`"${url}" names no jwks_uri that begins with https://`)
+    return { jwksUrl, issuer }
   }
 
   async #get(url: string, caPem: string | undefined): Promise<string> {

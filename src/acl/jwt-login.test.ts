@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { createHmac, generateKeyPairSync, type KeyObject } from 'node:crypto'
 import { createServer } from 'node:http'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { CompactSign } from 'jose'
 import { HanseError, ManualClock, seededRandom } from '#base'
 import { ACLAuthMethod, ACLLoginRequest, decode } from '#codec'
@@ -12,7 +12,7 @@ import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.t
 import { vector } from './fixture.ts'
 import { type HttpTransport, httpsTransport } from './http-transport.ts'
 import { httpsServer } from './https-fixture.ts'
-import { KEYS_KEPT_MS, KEYS_REFETCH_MS, keysOfSet, publicKeyOf } from './jwt-keys.ts'
+import { KEYS_KEPT_MS, KEYS_REFETCH_MS, KEYS_RETRY, KEYS_STALE_MS, keysOfSet, publicKeyOf } from './jwt-keys.ts'
 import { identityOf } from './jwt-login.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
 
@@ -212,8 +212,59 @@ test('keys of a JWK set are kept for a while, and asked for again when none fits
   await method.login(second)
   assert.equal(server.asked.length, 3)
   await server.close()
-  clock.advance(KEYS_KEPT_MS)
+  clock.advance(KEYS_STALE_MS)
   await assert.rejects(method.login(second), { code: 'LOGIN_UNAVAILABLE', status: 500 })
+})
+
+/** An auth method whose provider has one key, until the test adds another or makes it fail. */
+async function withProvider(context: TestContext) {
+  const jwk = (key: KeyObject, kid: string) => ({ ...key.export({ format: 'jwk' }), kid })
+  const provider = { status: 200, keys: [jwk(ec.publicKey, 'old')] }
+  const server = await httpsServer(() => ({ status: provider.status, body: { keys: provider.keys } }))
+  context.after(() => server.close())
+  const clock = new ManualClock(0, WALL_MS)
+  const config = { JWKSURL: server.url, JWKSCACert: server.caPem, JWTSupportedAlgs: ['ES256'], ClockSkewLeeway: '9h' }
+  return {
+    ...{ provider, server, clock },
+    method: methodOf(config, { transport: httpsTransport, clock }),
+    addKey: () => provider.keys.push(jwk(other.publicKey, 'new')),
+    withOld: await signed(times, ec.privateKey, { alg: 'ES256', kid: 'old' }),
+    withNew: await signed(times, other.privateKey, { alg: 'ES256', kid: 'new' }),
+  }
+}
+
+test('concurrent logins with a new key share one fetch, and all succeed', async (context) => {
+  const { method, server, clock, addKey, withOld, withNew } = await withProvider(context)
+  await method.login(withOld)
+  clock.advance(KEYS_REFETCH_MS)
+  addKey()
+  await Promise.all(Array.from({ length: 20 }, () => method.login(withNew)))
+  assert.equal(server.asked.length, 2)
+})
+
+test('failed fetches back off, and cached keys stay valid for a limited time', async (context) => {
+  const { method, provider, server, clock, addKey, withOld, withNew } = await withProvider(context)
+  const isUnavailable = (bearer: string) => assert.rejects(method.login(bearer), { code: 'LOGIN_UNAVAILABLE' })
+  await method.login(withOld)
+  provider.status = 503
+  clock.advance(KEYS_KEPT_MS)
+  await method.login(withOld)
+  await method.login(withOld)
+  await isUnavailable(withNew)
+  assert.equal(server.asked.length, 2)
+  for (const fetches of [3, 3, 4]) {
+    clock.advance(KEYS_RETRY.minMs)
+    await isUnavailable(withNew)
+    assert.equal(server.asked.length, fetches)
+  }
+  clock.advance(KEYS_STALE_MS)
+  await isUnavailable(withOld)
+  await isUnavailable(withOld)
+  assert.equal(server.asked.length, 5)
+  provider.status = 200
+  addKey()
+  clock.advance(KEYS_RETRY.maxMs)
+  await method.login(withNew)
 })
 
 test('keys are fetched without TLS from this machine, where Nomad shows them, and from nowhere else', async () => {
@@ -241,13 +292,21 @@ test('an OIDC issuer is asked for its keys; one that names another issuer is not
   }))
   const config = { OIDCDiscoveryURL: server.url, OIDCDiscoveryCACert: server.caPem }
   const method = () => methodOf(config, { transport: httpsTransport, clock: new ManualClock(0, WALL_MS) })
-  const bearer = await signed(times, rsa.privateKey, { alg: 'RS256' })
+  const issuedBy = (iss?: string) => signed({ ...times, iss }, rsa.privateKey, { alg: 'RS256' })
+  const bearer = await issuedBy(`${server.url}/`)
   await method().login(bearer)
   assert.deepEqual(
     server.asked.map(({ path }) => path),
     ['/.well-known/openid-configuration', '/keys'],
   )
   await assert.rejects(method().login(await signed(times, ec.privateKey)), /"ES256" is not one of RS256/)
+  for (const iss of [`${server.url}/another-tenant`, undefined]) {
+    await assert.rejects(method().login(await issuedBy(iss)), { code: 'LOGIN_REFUSED', message: /issuer \(iss\)/ })
+  }
+  const clock = new ManualClock(0, WALL_MS)
+  const bound = methodOf({ ...config, BoundIssuer: 'legacy' }, { transport: httpsTransport, clock })
+  await bound.login(await issuedBy('legacy'))
+  await assert.rejects(bound.login(bearer), /not the bound one/)
   issuer = 'https://other'
   await assert.rejects(method().login(bearer), /names another issuer: "https:\/\/other"/)
   await server.close()

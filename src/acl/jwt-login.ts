@@ -27,7 +27,11 @@ export async function jwtLogin(
   keys: KeySource,
   wallMs: number,
 ): Promise<LoginIdentity> {
-  const claims = await verifiedClaims(method, config, bearerToken, keys)
+  const { claims, issuer } = await verifiedClaims(method, config, bearerToken, keys)
+  // OpenID Connect Core §3.1.3.7: the tenants of one provider may share their signing keys.
+  if (config.boundIssuer === '' && issuer !== undefined && claims['iss'] !== issuer) {
+    throw refused(method, 'its issuer (iss) is not the one that the discovery document names')
+  }
   const problem = claimsProblem(claims, config, wallMs)
   if (problem !== undefined) throw refused(method, problem)
   return identityOf(claims, config)
@@ -38,19 +42,20 @@ async function verifiedClaims(
   config: JwtConfig,
   bearerToken: string,
   source: KeySource,
-): Promise<JsonObject> {
+): Promise<{ readonly claims: JsonObject; readonly issuer: string | undefined }> {
   const header = headerOf(bearerToken)
   if (header === undefined) throw refused(method, 'it is not a JWT')
   if (!config.algorithms.includes(header.algorithm)) {
     throw refused(method, `its signature algorithm "${header.algorithm}" is not one of ${config.algorithms.join(', ')}`)
   }
-  const verified =
-    (await verifyWith(await fetched(method, () => source.keys()), header, bearerToken)) ??
-    (await verifyWith((await fetched(method, () => source.newerKeys())) ?? [], header, bearerToken))
+  const known = await fetched(method, () => source.keys())
+  const withKnown = await verifyWith(known.keys, header, bearerToken)
+  const newer = withKnown === undefined ? await fetched(method, () => source.newerKeys(known)) : undefined
+  const verified = newer ? await verifyWith(newer.keys, header, bearerToken) : withKnown
   if (verified === undefined) throw refused(method, 'no known key successfully validated the token signature')
   const claims = jsonObject(verified)
   if (claims === undefined) throw refused(method, 'its payload is no JSON object')
-  return claims
+  return { claims, issuer: (newer ?? known).issuer }
 }
 
 interface Header {
