@@ -53,6 +53,15 @@ export function authorityKeyIdOf(certificate: X509Certificate): string {
   return colonHex(certificateNames(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
 }
 
+/** Whether a certificate was signed with the key and under the name of a CA certificate. */
+export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  try {
+    return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
+  } catch {
+    return false
+  }
+}
+
 /** Seconds precision, as certificates have it. */
 export function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
@@ -94,10 +103,13 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
 /** The new root's name and key, signed by the old root: those who know only the old one can follow. */
 export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, nowMs: number): string {
   const root = new X509Certificate(newRootPem)
+  const { subject, subjectKeyId } = certificateNames(root.raw)
   return issueMeshCertificate(
     {
       serial: BigInt(serial),
-      subject: certificateNames(root.raw).subject,
+      subject,
+      // Peers find the issuer of a leaf by this identifier, and an operator's root has its own.
+      keyId: subjectKeyId,
       publicKey: root.publicKey,
       ...backdated(oldRoot, nowMs, CROSS_SIGNED_TTL_MS),
       use: { authority: true },

@@ -62,6 +62,8 @@ export interface CADriverDependencies {
   readonly configuration?: CAConfiguration
   /** Names the trust domain of a new federation; a random one where it is empty. */
   readonly clusterId?: string
+  /** False where no secondary datacenter can join. */
+  readonly isFederated?: boolean
   /** The way to the primary's authority; it is absent in the primary. */
   readonly primary?: PrimaryAuthority
   readonly clock: Clock
@@ -131,7 +133,9 @@ export class CADriver {
   constructor(place: AuthorityDatacenter, dependencies: CADriverDependencies) {
     this.#dependencies = dependencies
     const now = dependencies.clock.wallMs()
-    this.#ca = dependencies.primary ? newSecondaryCA(place, now) : newPrimaryCA(place, now, dependencies.configuration)
+    this.#ca = dependencies.primary
+      ? newSecondaryCA(place, now)
+      : newPrimaryCA(place, now, dependencies.configuration, dependencies.isFederated)
   }
 
   /** Takes up what the tables hold, and follows what other servers write there. @throws CA_BAD_STATE */

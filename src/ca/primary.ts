@@ -41,10 +41,21 @@ import {
   takeSerial,
   withConfiguration,
 } from './authority.ts'
-import { authorityKeyIdOf, crossSign, keyIdOf, makeIntermediate, makeRoot, rootRow, timeText } from './certificates.ts'
+import {
+  authorityKeyIdOf,
+  certificateId,
+  crossSign,
+  isIssuedBy,
+  keyIdOf,
+  makeIntermediate,
+  makeRoot,
+  rootRow,
+  timeText,
+} from './certificates.ts'
 import { type CheckedConfiguration, checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
 import { formatSpiffeId, parseSpiffeId, trustDomainOf } from './names.ts'
+import { checkRoot } from './root-check.ts'
 
 /** Random bytes in a root's name. */
 const NAME_ID_BYTES = 5
@@ -54,6 +65,8 @@ const MIN_RSA_BITS = 2048
 /** The state of the primary's authority. */
 export interface PrimaryCA extends CACore {
   readonly kind: 'primary'
+  /** Whether secondary datacenters can join, so that the root has to sign intermediates. */
+  readonly isFederated: boolean
   /** A change whose key is being made. */
   readonly making: { readonly configuration: CheckedConfiguration; readonly requestId: number | undefined } | undefined
 }
@@ -82,8 +95,14 @@ export function newPrimaryCA(
   place: AuthorityDatacenter,
   nowMs: number,
   configuration = DEFAULT_CONFIGURATION,
+  isFederated = true,
 ): PrimaryCA {
-  return { ...newCore(place, checkConfiguration(configuration), nowMs), kind: 'primary', making: undefined }
+  return {
+    ...newCore(place, checkConfiguration(configuration), nowMs),
+    kind: 'primary',
+    isFederated,
+    making: undefined,
+  }
 }
 
 type On = {
@@ -154,8 +173,15 @@ function configure(state: PrimaryCA, asked: CAConfiguration, requestId: number, 
     const next = withConfiguration(state, checked, moment.nowMs)
     return { state: next, effects: [storeEffect(next), replyOk(requestId, true)] }
   }
-  if (state.roots.length >= MAX_ROOTS) throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
+  const rootPem = checked.settings.given?.rootPem
+  const givenId = rootPem ? certificateId(new X509Certificate(givenCertificate(rootPem))) : undefined
+  if (otherRoots(state.roots, givenId).length >= MAX_ROOTS) throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
   return change(state, checked, requestId, moment)
+}
+
+/** Returns all roots but one, each once: earlier releases stored a second row on a rotation back to a root. */
+function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
+  return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
 }
 
 /** Gives up the change that is under way, if there is one: its key will not come. */
@@ -216,11 +242,8 @@ function change(
   checkKeyKind(givenKey)
   if (given.rootPem === '') return rotate({ ...state, making }, givenKey, undefined, moment)
   const signer = signerFromPem(given.rootPem, given.keyPem, 'RootCert')
-  const [first] = certificateFacts(new X509Certificate(signer.certPem)).uris
-  const wanted = `spiffe://${trustDomainOf(state.clusterId)}`
-  if (first !== undefined && first !== wanted) {
-    throw caError('CA_BAD_CONFIG', { reason: `RootCert is for "${first}", this federation is "${wanted}"` })
-  }
+  const { datacenter, isFederated } = state
+  checkRoot(signer, { trustDomain: trustDomainOf(state.clusterId), datacenter, isFederated, nowMs: moment.nowMs })
   return rotate({ ...state, making }, signer.key, signer.certPem, moment)
 }
 
@@ -255,22 +278,33 @@ function rotate(state: PrimaryCA, key: KeyObject, certPem: string | undefined, m
   const old = state.authority
   const crossed =
     old && signsWithRoot(state) && !settings.forceWithoutCrossSigning
-      ? [crossSign(rootPem, old.signer, cross.serial, nowMs), ...stillValid(old.chain, nowMs)]
+      ? crossSigned(rootPem, old, cross.serial, nowMs)
       : []
   const row = rootRow(rootPem, clusterId, crossed)
   const signer = signerFrom(rootPem, key, 'root')
   const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
   const oldTtlMs = Math.max(state.configuration.settings.leafTtlMs, settings.leafTtlMs)
-  const pruneAtMs = old ? { ...state.pruneAtMs, [old.rootId]: nowMs + 2 * oldTtlMs } : state.pruneAtMs
-  const roots = [...state.roots.map((each) => rotatedOut(each, timeText(nowMs))), row]
+  // Beside its renewal, a peer could pick an expired root and reject the chain.
+  const oldExpiresMs = old && signsWithRoot(state) ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
+  const { [row.ID]: _, ...others } = state.pruneAtMs
+  const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others
+  const roots = [...otherRoots(state.roots, row.ID).map((each) => rotatedOut(each, timeText(nowMs))), row]
   const next = { ...withConfiguration(cross.state, making.configuration, nowMs), authority, roots, pruneAtMs }
   const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} made`
   const done: CAEffect[] = making.requestId === undefined ? [] : [replyOk(making.requestId, true)]
   return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }, ...done] }
 }
 
-function stillValid(chain: readonly string[], nowMs: number): string[] {
-  return chain.filter((pem) => certificateFacts(new X509Certificate(pem)).notAfterMs > nowMs)
+/**
+ * Returns the certificates that link a new root to the earlier ones. Those that the new root's own key signed link to nothing
+ * new, as after a renewal with the same key or a rotation back: they would only make a loop.
+ */
+function crossSigned(rootPem: string, old: SigningAuthority, serial: number, nowMs: number): string[] {
+  const root = new X509Certificate(rootPem)
+  return [crossSign(rootPem, old.signer, serial, nowMs), ...old.chain].filter((pem) => {
+    const certificate = new X509Certificate(pem)
+    return certificateFacts(certificate).notAfterMs > nowMs && !isIssuedBy(certificate, root)
+  })
 }
 
 function signIntermediate(state: PrimaryCA, requestId: number, csr: string, nowMs: number): Step<PrimaryCA> {

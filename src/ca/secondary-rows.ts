@@ -7,7 +7,7 @@
 import { X509Certificate } from 'node:crypto'
 import { CARoot, certificateFacts, type IndexedCARoots, ZERO_TIME } from '#codec'
 import { type CACore, MAX_ROOTS, rotatedOut } from './authority.ts'
-import { certificateId, colonHex, timeText } from './certificates.ts'
+import { certificateId, colonHex, isIssuedBy, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 
 /** What ConnectCA.Roots answers, without the facts about the query. */
@@ -45,7 +45,9 @@ export function checkedRoots(roots: RootsAnswer): readonly CARoot[] {
   }
   if (!rows.some(({ ID }) => ID === roots.ActiveRootID)) throw bad('none is active')
   if (!/^[a-z0-9._-]+\.consul$/.test(roots.TrustDomain)) throw bad(`trust domain "${roots.TrustDomain}"`)
-  return rows.map((row) => CARoot.of({ ...row, Active: row.ID === roots.ActiveRootID, SigningKey: '' }))
+  // Earlier releases list a root twice after a rotation back to it; the last row is the current one.
+  const distinct = [...new Map(rows.map((row) => [row.ID, row])).values()]
+  return distinct.map((row) => CARoot.of({ ...row, Active: row.ID === roots.ActiveRootID, SigningKey: '' }))
 }
 
 export function activeOf(rows: readonly CARoot[]): CARoot | undefined {
@@ -88,14 +90,8 @@ function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], interm
   return CARoot.of({ ...row, Active: true, SigningKeyID: colonHex(keyId), IntermediateCerts: [...cross, intermediate] })
 }
 
-/** The root that signed an intermediate: of those the primary has told us. */
+/** The root that signed an intermediate. A root that was renewed with the same key matches twice: then the active one. */
 export function rootOf(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
-  return rows.find(({ RootCert }) => {
-    const root = new X509Certificate(RootCert)
-    try {
-      return intermediate.checkIssued(root) && intermediate.verify(root.publicKey)
-    } catch {
-      return false
-    }
-  })
+  const issuers = rows.filter(({ RootCert }) => isIssuedBy(intermediate, new X509Certificate(RootCert)))
+  return activeOf(issuers) ?? issuers.at(-1)
 }

@@ -13,7 +13,14 @@
  */
 import { type KeyObject, X509Certificate } from 'node:crypto'
 import { type BackoffLimits, backoffMs, HanseError, messageOf } from '#base'
-import { type CAConfiguration, type CARoot, certificateFacts, createCertificateRequest, signerFrom } from '#codec'
+import {
+  type CAConfiguration,
+  type CARoot,
+  certificateFacts,
+  createCertificateRequest,
+  maxPathLength,
+  signerFrom,
+} from '#codec'
 import {
   type AuthorityDatacenter,
   type CACore,
@@ -211,15 +218,19 @@ function doesStill({ cameLate }: SecondaryCA, nowMs: number): boolean {
   return cameLate !== undefined && cameLate.atMs <= nowMs && nowMs < cameLate.untilMs
 }
 
+/** Whether the intermediate was signed by this root and needs no renewal. */
+function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number): boolean {
+  const { fromMs, renewAtMs } = lifeOf(state)
+  // Not valid yet: it was signed before the clock was set back.
+  const valid = fromMs <= nowMs && (nowMs < renewAtMs || doesStill(state, nowMs))
+  return state.authority?.rootId === rootId && !state.renewNow && valid
+}
+
 /** Begins to get a new intermediate where one is needed and nothing is under way. */
 function consider(state: SecondaryCA, { nowMs }: Moment): Step<SecondaryCA> {
   const active = activeOf(state.primaryRoots)
   if (!active) return { state, effects: [] }
-  const { fromMs, renewAtMs } = lifeOf(state)
-  // Not valid yet: it was signed before the clock was set back.
-  const valid = fromMs <= nowMs && (nowMs < renewAtMs || doesStill(state, nowMs))
-  const fits = state.authority?.rootId === active.ID && !state.renewNow && valid
-  if (fits) return { state: { ...state, wanted: undefined }, effects: [] }
+  if (hasIntermediateUnder(state, active.ID, nowMs)) return { state: { ...state, ...NOTHING_UNDER_WAY }, effects: [] }
   const underWay = state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < ANSWER_LIMIT_MS
   const waits = nowMs < state.retryAtMs && state.retryAtMs <= nowMs + RETRY.maxMs
   if (underWay || waits) return { state, effects: [] }
@@ -262,6 +273,8 @@ function intermediateCame(state: SecondaryCA, pem: string, moment: Moment): Step
     if (!facts.uris.includes(`spiffe://${trustDomain}`) || facts.notAfterMs <= moment.nowMs) {
       return failed(state, `the intermediate certificate is not valid now for "${trustDomain}"`, moment)
     }
+    if (maxPathLength(new X509Certificate(row.RootCert)) === 0) return failed(state, ROOT_WITHOUT_INTERMEDIATES, moment)
+    if (!row.Active && hasIntermediateUnder(state, row.ID, moment.nowMs)) return failed(state, INACTIVE_ROOT, moment)
     const authority = { signer, chain: [...crossOf(row, moment.nowMs), signer.certPem], rootId: row.ID, trustDomain }
     return take({ ...state, authority }, state.authority?.rootId, moment)
   } catch (error) {
@@ -272,6 +285,9 @@ function intermediateCame(state: SecondaryCA, pem: string, moment: Moment): Step
 
 const LATE =
   "half of the new intermediate certificate's life was over when it came: the clock here is ahead of the primary's, or the root ends soon"
+const INACTIVE_ROOT = 'the primary signed the intermediate certificate with a root that is not its active one'
+const ROOT_WITHOUT_INTERMEDIATES =
+  'the root certificate of the primary allows no intermediate CA (pathlen:0): set another one there with "hanse connect ca set-config"'
 const NOTHING_UNDER_WAY = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
 /** The new intermediate is in force. Leafs of the old one live on: their root is kept for twice their life. */
@@ -279,7 +295,9 @@ function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment)
   const { nowMs } = moment
   const rootId = state.authority?.rootId ?? ''
   const rotated = oldRootId !== undefined && oldRootId !== rootId
-  const until = nowMs + 2 * state.configuration.settings.leafTtlMs
+  const oldRoot = state.roots.find(({ ID }) => ID === oldRootId)
+  const expiresMs = oldRoot ? notAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
+  const until = Math.min(nowMs + 2 * state.configuration.settings.leafTtlMs, expiresMs)
   const pruneAtMs = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
   // A primary whose clock is ahead signs what is not valid here yet: another one is not asked for at once.
   const { fromMs, renewAtMs, untilMs } = lifeOf(state)
@@ -290,8 +308,9 @@ function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
   if (cameLate) effects.push({ kind: 'log', level: 'warn', text: LATE })
-  // The primary may have rotated again while this one was signed.
-  return also(effects, consider(next, moment))
+  if (rootId === activeOf(state.primaryRoots)?.ID) return also(effects, consider(next, moment))
+  // Better than none, but not the goal: the next attempt backs off like any other retry.
+  return also(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT, moment))
 }
 
 function configure(state: SecondaryCA, asked: CAConfiguration, requestId: number, moment: Moment): Step<SecondaryCA> {

@@ -91,6 +91,7 @@ export {
 } from './x509.ts'
 export { EMPTY_NAME } from './x509-build.ts'
 export { checkTlsIdentity } from './x509-check.ts'
+export { chainProblem, maxPathLength } from './x509-constraints.ts'
 export {
   issueMeshCertificate,
   issueSelfSigned,

@@ -35,6 +35,8 @@ export interface MeshCertificate extends AlternativeNames {
   /** A Name in DER: `EMPTY_NAME`, `distinguishedName()`, or the subject of another certificate to the byte. */
   readonly subject: Buffer
   readonly publicKey: KeyObject
+  /** The key identifier, where another certificate for this key has one already. */
+  readonly keyId?: Buffer | undefined
   readonly notBeforeMs: number
   readonly notAfterMs: number
   /** `authority` may sign others; `maxPathLength` 0 lets it sign only leafs. */
@@ -107,7 +109,7 @@ export function meshCertificateBody(certificate: MeshCertificate, issuer: Issuer
         ? []
         : [extension(OID.extendedKeyUsage, false, derSequence(derOid(OID.clientAuth), derOid(OID.serverAuth)))]),
       extension(OID.basicConstraints, true, basicConstraints(use)),
-      subjectKeyIdExtension(meshKeyIdentifier(publicKey)),
+      subjectKeyIdExtension(certificate.keyId ?? meshKeyIdentifier(publicKey)),
       authorityKeyIdExtension(issuer.keyId),
       ...(names ? [extension(OID.subjectAltName, urisCritical, names)] : []),
     ],

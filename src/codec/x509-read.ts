@@ -8,13 +8,13 @@
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '#base'
-import { type DerItem, derItems } from './der.ts'
+import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
 import { x509Error } from './x509-errors.ts'
 
 /** Most certificates read from one file; a bundle of system roots has about 150. */
 export const MAX_PEM_CERTIFICATES = 512
-const SUBJECT_KEY_ID_OID_HEX = '551d0e'
-const AUTHORITY_KEY_ID_OID_HEX = '551d23'
+const SUBJECT_KEY_ID_OID = derOid('2.5.29.14')
+const AUTHORITY_KEY_ID_OID = derOid('2.5.29.35')
 
 /** Crypto errors begin with library and routine names that help nobody; the last part says what is wrong. */
 export function messageOfCrypto(error: unknown): string {
@@ -157,8 +157,31 @@ function child(item: DerItem | undefined, what: string): DerItem[] {
 }
 
 /** The keyIdentifier of an AuthorityKeyIdentifier, which may name the issuer in other ways instead. */
-function keyIdIn(value: DerItem): Buffer | undefined {
-  return child(derItems(value.content)[0], 'authority key identifier').find(({ tag }) => tag === 0x80)?.content
+function keyIdIn(value: Buffer): Buffer | undefined {
+  return child(derItems(value)[0], 'authority key identifier').find(({ tag }) => tag === 0x80)?.content
+}
+
+function contentOf(der: Buffer): DerItem[] {
+  return child(child(derItems(der)[0], 'certificate')[0], 'content')
+}
+
+/** One extension of a certificate. */
+export interface RawExtension {
+  /** In DER, with tag and length. */
+  readonly oid: Buffer
+  readonly critical: boolean
+  readonly value: Buffer
+}
+
+/** The extensions of a certificate in DER. @throws X509_BAD_DER */
+export function certificateExtensions(der: Buffer): RawExtension[] {
+  const holder = contentOf(der).find((item) => item.tag === 0xa3)
+  return (holder ? child(derItems(holder.content)[0], 'extensions') : []).flatMap((extension) => {
+    const parts = derItems(extension.content)
+    const [oid, value] = [parts[0], parts.at(-1)]
+    const critical = parts.some(({ tag, content }) => tag === DER_TAG.boolean && content[0] !== 0)
+    return oid && value ? [{ oid: oid.whole, critical, value: value.content }] : []
+  })
 }
 
 /**
@@ -167,20 +190,15 @@ function keyIdIn(value: DerItem): Buffer | undefined {
  * @throws X509_BAD_DER
  */
 export function certificateNames(der: Buffer): RawNames {
-  const content = child(child(derItems(der)[0], 'certificate')[0], 'content')
+  const content = contentOf(der)
   const first = content[0]?.tag === 0xa0 ? 1 : 0
   const subject = content[first + 4]
   if (!subject) throw x509Error('X509_BAD_DER', { reason: 'it has no subject' })
-  const holder = content.find((item) => item.tag === 0xa3)
-  const extensions = holder ? child(derItems(holder.content)[0], 'extensions') : []
   let subjectKeyId: Buffer | undefined
   let authorityKeyId: Buffer | undefined
-  for (const extension of extensions) {
-    const parts = derItems(extension.content)
-    const [oid, value] = [parts[0]?.content.toString('hex'), parts.at(-1)]
-    if (!value) continue
-    if (oid === SUBJECT_KEY_ID_OID_HEX) subjectKeyId = derItems(value.content)[0]?.content
-    if (oid === AUTHORITY_KEY_ID_OID_HEX) authorityKeyId = keyIdIn(value)
+  for (const { oid, value } of certificateExtensions(der)) {
+    if (oid.equals(SUBJECT_KEY_ID_OID)) subjectKeyId = derItems(value)[0]?.content
+    if (oid.equals(AUTHORITY_KEY_ID_OID)) authorityKeyId = keyIdIn(value)
   }
   return { subject: subject.whole, subjectKeyId, authorityKeyId }
 }

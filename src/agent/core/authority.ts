@@ -29,6 +29,7 @@ export function makeAuthority(
     {
       configuration: config.connect.authority,
       clusterId: config.connect.clusterId,
+      isFederated: config.connect.enableMeshGatewayWanFederation,
       state,
       clock: dependencies.clock,
       random: dependencies.random,

@@ -1,0 +1,180 @@
+/**
+ * Roots that an operator makes with OpenSSL: which are rejected, renewal with the same key, and rotation back to an earlier root.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { systemClock } from '#base'
+import { IndexedCARoots, signerFromPem } from '#codec'
+import { keyPem, MAX_ROOTS, rootsAnswer } from './authority.ts'
+import { rootRow } from './certificates.ts'
+import { Authorities, configured, makeKey, type SignedLeaf } from './fixture.ts'
+import { secondaryWakeAtMs } from './secondary.ts'
+
+const DAY_MS = 86_400_000
+const directory = mkdtempSync(join(tmpdir(), 'hanse-roots-'))
+after(() => rmSync(directory, { recursive: true }))
+
+function file(name: string, text: string): string {
+  writeFileSync(join(directory, name), text)
+  return join(directory, name)
+}
+
+const newKey = () => keyPem(makeKey({ type: 'ec', bits: 256 }))
+
+/** Returns `RootCert` and `PrivateKey` of a new root that is valid from now. */
+function root(extensions: Readonly<Record<string, string>> = {}, days = 400, PrivateKey = newKey()) {
+  const usual = { subjectKeyIdentifier: 'hash', basicConstraints: 'critical,CA:TRUE', keyUsage: 'critical,keyCertSign' }
+  const added = Object.entries({ ...usual, ...extensions }).flatMap(([name, value]) => ['-addext', `${name}=${value}`])
+  const request = `req -config /dev/null -x509 -new -subj /CN=mesh-root -days ${days}`.split(' ')
+  const RootCert = execFileSync('openssl', [...request, '-key', file('key.pem', PrivateKey), ...added]).toString()
+  return { RootCert, PrivateKey }
+}
+
+function started(wallMs = systemClock.wallMs()): Authorities {
+  const all = new Authorities(['dc2'], 1, wallMs)
+  all.start()
+  return all
+}
+
+function opensslAccepts({ certificate }: SignedLeaf, roots: readonly string[]): boolean {
+  const [trusted, chain] = [file('roots.pem', roots.join('')), file('chain.pem', certificate.CertPEM)]
+  return ['sslserver', 'sslclient'].every(
+    (purpose) =>
+      spawnSync('openssl', ['verify', '-purpose', purpose, '-CAfile', trusted, '-untrusted', chain, chain]).status ===
+      0,
+  )
+}
+
+const intermediates = (all: Authorities) => all.log.filter((line) => line.includes('signed under root')).length
+const activeIds = (all: Authorities, name: string) => all.of(name).roots.flatMap(({ ID, Active }) => (Active ? ID : []))
+
+/** Makes a root the active one without any check, as an earlier release did. */
+function force(all: Authorities, { RootCert, PrivateKey }: ReturnType<typeof root>): void {
+  const row = rootRow(RootCert, all.primary.clusterId, [])
+  const { trustDomain = '' } = all.primary.authority ?? {}
+  const authority = { signer: signerFromPem(RootCert, PrivateKey, 'root'), chain: [], rootId: row.ID, trustDomain }
+  all.primary = { ...all.primary, roots: [row], authority }
+}
+
+test('a root whose leafs OpenSSL rejects is rejected, and nothing is stored', () => {
+  const unusable: [Record<string, string>, RegExp][] = [
+    [{ nameConstraints: 'critical,permitted;URI:.example.com' }, /name constraints do not permit "spiffe:/],
+    [{ nameConstraints: 'critical,permitted;URI:consul' }, /name constraints/],
+    [{ nameConstraints: 'excluded;URI:.consul' }, /name constraints/],
+    [{ extendedKeyUsage: 'serverAuth' }, /extended key usage/],
+    [{ '1.2.3.4': 'critical,ASN1:NULL' }, /critical extension/],
+  ]
+  for (const [extensions, message] of unusable) {
+    const [all, given] = [started(), root(extensions)]
+    const before = all.stored.get('dc1')
+    assert.throws(() => all.configure('dc1', configured(given)), { code: 'CA_BAD_CONFIG', message })
+    assert.equal(all.stored.get('dc1'), before)
+    force(all, given)
+    assert.equal(opensslAccepts(all.leaf('dc1', 'web'), [given.RootCert]), false, message.source)
+  }
+  const withoutCertSign = configured(root({ keyUsage: 'critical,digitalSignature' }))
+  assert.throws(() => started().configure('dc1', withoutCertSign), { code: 'X509_NOT_A_CA' })
+})
+
+test('a root with constraints that the mesh meets is accepted, and peers that know only the old root follow', () => {
+  const usable: Record<string, string>[] = [
+    { nameConstraints: 'critical,permitted;URI:.consul,permitted;DNS:example.com,excluded;URI:.example.com' },
+    { basicConstraints: 'critical,CA:TRUE,pathlen:1', extendedKeyUsage: 'serverAuth,clientAuth' },
+  ]
+  for (const extensions of usable) {
+    const [all, given] = [started(), root(extensions)]
+    const old = all.bundle('dc1')
+    all.configure('dc1', configured(given))
+    all.tell('dc2')
+    for (const name of ['dc1', 'dc2']) {
+      for (const trusted of [[given.RootCert], old]) assert.ok(opensslAccepts(all.leaf(name, 'web'), trusted), name)
+    }
+  }
+})
+
+test('a root that has expired or is not valid yet is rejected', () => {
+  const given = configured(root({}, 1))
+  const at = (offsetMs: number) => () => started(systemClock.wallMs() + offsetMs).configure('dc1', given)
+  assert.throws(at(2 * DAY_MS), { code: 'CA_BAD_CONFIG', message: /RootCert expired at 20/ })
+  assert.throws(at(-DAY_MS), { code: 'CA_BAD_CONFIG', message: /RootCert is not valid before 20/ })
+})
+
+test('pathlen:0 is rejected in a federation only, and a secondary keeps its intermediate if the primary has such a root', () => {
+  const [all, given] = [started(), root({ basicConstraints: 'critical,CA:TRUE,pathlen:0' })]
+  assert.throws(() => all.configure('dc1', configured(given)), { code: 'CA_BAD_CONFIG', message: /pathlen:0/ })
+  all.primary = { ...all.primary, isFederated: false }
+  all.configure('dc1', configured(given))
+  assert.ok(opensslAccepts(all.leaf('dc1', 'web'), [given.RootCert]))
+  all.tell('dc2')
+  assert.match(all.secondary('dc2').lastError, /allows no intermediate CA/)
+  assert.ok(opensslAccepts(all.leaf('dc2', 'web'), all.bundle('dc1')))
+})
+
+test('rotating back and forth lists each root once, and does not lengthen the chain', () => {
+  const [all, one, other] = [started(), root(), root()]
+  for (let round = 0; round < MAX_ROOTS; round++) {
+    for (const given of [one, other]) {
+      all.configure('dc1', configured(given))
+      all.tell('dc2')
+    }
+  }
+  for (const name of ['dc1', 'dc2']) {
+    assert.equal(all.of(name).roots.length, 3)
+    assert.deepEqual(activeIds(all, name), [all.primary.authority?.rootId])
+    for (const trusted of all.bundle(name)) assert.ok(opensslAccepts(all.leaf(name, 'web'), [trusted]))
+  }
+  assert.equal(all.primary.authority?.chain.length, 2)
+})
+
+test('a secondary lists a root once that an earlier release lists twice', () => {
+  const all = started()
+  const roots = rootsAnswer(all.primary)
+  const Roots = [...all.primary.roots, ...all.primary.roots]
+  all.inSecondary('dc2', { kind: 'roots', roots: IndexedCARoots.of({ ...roots, Roots }) })
+  assert.equal(all.secondary('dc2').roots.length, 1)
+})
+
+test('a root that is renewed with the same key is adopted with one intermediate, and the old one is dropped when it expires', () => {
+  const [all, first] = [started(), root({}, 2)]
+  const renewed = root({}, 4000, first.PrivateKey)
+  all.configure('dc1', configured(first))
+  all.tell('dc2')
+  const before = { leaf: all.leaf('dc2', 'web'), intermediates: intermediates(all) }
+  all.configure('dc1', configured(renewed))
+  all.tell('dc2')
+  assert.equal(intermediates(all), before.intermediates + 1)
+  assert.deepEqual(activeIds(all, 'dc2'), activeIds(all, 'dc1'))
+  for (const leaf of [before.leaf, all.leaf('dc1', 'web'), all.leaf('dc2', 'web')]) {
+    for (const { RootCert } of [first, renewed]) assert.ok(opensslAccepts(leaf, [RootCert]))
+  }
+  all.clock.advance(3 * DAY_MS)
+  all.inPrimary({ kind: 'tick' })
+  all.tell('dc2')
+  for (const name of ['dc1', 'dc2']) assert.ok(!all.bundle(name).includes(first.RootCert), name)
+})
+
+test('a secondary backs off while the primary signs with a root that it does not call active', () => {
+  const all = started()
+  const signing = all.primary
+  all.configure('dc1', configured(root()))
+  const roots = rootsAnswer(all.primary)
+  all.primary = signing
+  const before = intermediates(all)
+  all.inSecondary('dc2', { kind: 'roots', roots })
+  assert.equal(intermediates(all), before, 'an intermediate that is no better is not stored')
+  assert.ok((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs())
+
+  // Without an intermediate, one under an inactive root is better than none.
+  all.secondaries.set('dc2', { ...all.secondary('dc2'), authority: undefined, retryAtMs: 0 })
+  all.inSecondary('dc2', { kind: 'tick' })
+  assert.equal(intermediates(all), before + 1)
+  assert.equal(all.secondary('dc2').failures, 2)
+
+  // When that root is active again, no retry is left over.
+  all.tell('dc2')
+  assert.ok((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs() + DAY_MS)
+})

@@ -1,0 +1,65 @@
+/**
+ * Checks that a root certificate from an operator can do its job, before it replaces the active one: signs a trial chain of
+ * each shape that the mesh uses, and verifies it. Stored roots are not checked again.
+ */
+import { X509Certificate } from 'node:crypto'
+import {
+  certificateFacts,
+  chainProblem,
+  createCertificateRequest,
+  parseCertificateRequest,
+  type Signer,
+  signerFrom,
+} from '#codec'
+import { makeIntermediate, makeLeaf, timeText } from './certificates.ts'
+import { caError } from './errors.ts'
+import { formatSpiffeId, serviceId } from './names.ts'
+
+/** A root that was created a moment ago, on a machine whose clock is ahead by no more than this, is accepted. */
+const CLOCK_SKEW_MS = 60_000
+const TRIAL_TTL_MS = 3_600_000
+
+/** Where a root is to be used. */
+export interface RootUse {
+  readonly trustDomain: string
+  readonly datacenter: string
+  /** Whether the root has to sign the intermediates of secondary datacenters. */
+  readonly isFederated: boolean
+  readonly nowMs: number
+}
+
+/** @throws CA_BAD_CONFIG */
+export function checkRoot(root: Signer, use: RootUse): void {
+  const problem = rootProblem(root, use)
+  if (problem !== undefined) throw caError('CA_BAD_CONFIG', { reason: `RootCert ${problem}` })
+}
+
+function rootProblem(root: Signer, use: RootUse): string | undefined {
+  const certificate = new X509Certificate(root.certPem)
+  const { uris, notBeforeMs, notAfterMs } = certificateFacts(certificate)
+  const wanted = `spiffe://${use.trustDomain}`
+  if (uris[0] !== undefined && uris[0] !== wanted) return `is for "${uris[0]}", this federation is "${wanted}"`
+  if (notAfterMs <= use.nowMs) return `expired at ${timeText(notAfterMs)}`
+  if (notBeforeMs > use.nowMs + CLOCK_SKEW_MS) return `is not valid before ${timeText(notBeforeMs)}`
+  const inPrimary = chainProblem([trialLeaf(root, use)], certificate)
+  if (inPrimary !== undefined) return `cannot sign certificates for services: ${inPrimary}`
+  if (!use.isFederated) return undefined
+  const intermediate = trialIntermediate(root, use)
+  const inSecondary = chainProblem(
+    [trialLeaf(intermediate, use), new X509Certificate(intermediate.certPem)],
+    certificate,
+  )
+  return inSecondary === undefined ? undefined : `cannot sign for secondary datacenters: ${inSecondary}`
+}
+
+/** The trial certificates are discarded, so they reuse the root's key: the CA's core generates none. */
+function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootUse): Signer {
+  const csr = createCertificateRequest({ key: root.key, uris: [`spiffe://${trustDomain}`], authority: true })
+  return signerFrom(makeIntermediate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS), root.key, 'RootCert')
+}
+
+function trialLeaf(signer: Signer, { trustDomain, datacenter, nowMs }: RootUse): X509Certificate {
+  const id = serviceId(trustDomain, datacenter, 'trial')
+  const request = parseCertificateRequest(createCertificateRequest({ key: signer.key, uris: [formatSpiffeId(id)] }))
+  return new X509Certificate(makeLeaf(request, id, { signer, chain: [] }, 2, nowMs, TRIAL_TTL_MS).CertPEM)
+}

@@ -1,0 +1,85 @@
+/**
+ * The constraints that a CA certificate puts on the certificates below it. Node can only check them in a TLS handshake.
+ *
+ * Source: RFC 5280 §4.2.1.9, §4.2.1.10, §4.2.1.12, §6.1.
+ */
+import type { X509Certificate } from 'node:crypto'
+import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
+import { OID } from './x509-build.ts'
+import { certificateExtensions, certificateFacts } from './x509-read.ts'
+
+/** Extensions that TLS libraries process; any other one that is critical makes them reject the chain. */
+const KNOWN_EXTENSIONS = [
+  OID.keyUsage,
+  OID.subjectAltName,
+  OID.basicConstraints,
+  OID.nameConstraints,
+  OID.extendedKeyUsage,
+  // CRL distribution points, certificate policies, policy mappings, policy constraints, inhibit anyPolicy.
+  ...['2.5.29.31', '2.5.29.32', '2.5.29.33', '2.5.29.36', '2.5.29.54'],
+].map(derOid)
+
+const PERMITTED_TAG = 0xa0
+const EXCLUDED_TAG = 0xa1
+const URI_TAG = 0x86
+
+/** Returns the items of an extension whose value is a SEQUENCE; undefined where the certificate does not have it. */
+function itemsOf(certificate: X509Certificate, oid: string): DerItem[] | undefined {
+  const found = certificateExtensions(certificate.raw).find((each) => each.oid.equals(derOid(oid)))
+  return found && derItems(derItems(found.value)[0]?.content ?? Buffer.alloc(0))
+}
+
+/** Returns how many intermediates may follow a CA certificate. @throws X509_BAD_DER */
+export function maxPathLength(certificate: X509Certificate): number {
+  const limit = itemsOf(certificate, OID.basicConstraints)?.find(({ tag }) => tag === DER_TAG.integer)
+  return limit ? limit.content.reduce((sum, byte) => sum * 256 + byte, 0) : Number.POSITIVE_INFINITY
+}
+
+/** Returns the first URI that the name constraints of a CA certificate do not allow. */
+function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | undefined {
+  const subtrees = itemsOf(ca, OID.nameConstraints) ?? []
+  const hostsIn = (listTag: number) =>
+    subtrees
+      .filter(({ tag }) => tag === listTag)
+      .flatMap(({ content }) => derItems(content))
+      .flatMap(({ content }) => derItems(content).slice(0, 1))
+      .filter(({ tag }) => tag === URI_TAG)
+      .map(({ content }) => content.toString('latin1').toLowerCase())
+  const [permitted, excluded] = [hostsIn(PERMITTED_TAG), hostsIn(EXCLUDED_TAG)]
+  return uris.find((uri) => {
+    const host = URL.parse(uri)?.hostname.toLowerCase() ?? ''
+    const matches = (constraint: string) =>
+      constraint.startsWith('.') ? host.endsWith(constraint) : host === constraint
+    return excluded.some(matches) || (permitted.length > 0 && !permitted.some(matches))
+  })
+}
+
+/**
+ * Says why a peer in mutual TLS would reject a chain below a root; undefined where it would not. Dates are not checked.
+ *
+ * @param chain - the leaf first, then the intermediates, without the root
+ * @throws X509_BAD_DER
+ */
+export function chainProblem(chain: readonly X509Certificate[], root: X509Certificate): string | undefined {
+  const isSigned = chain.every((certificate, at) => {
+    const issuer = chain[at + 1] ?? root
+    return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
+  })
+  if (!isSigned) return 'certificates that it signs do not verify'
+  const isUnknown = (oid: Buffer) => !KNOWN_EXTENSIONS.some((known) => known.equals(oid))
+  if (certificateExtensions(root.raw).some(({ oid, critical }) => critical && isUnknown(oid))) {
+    return 'it has a critical extension that TLS libraries do not support'
+  }
+  const limit = maxPathLength(root)
+  if (limit < chain.length - 1) return `its path length constraint (pathlen:${limit}) allows no intermediate CA`
+  const purposes = itemsOf(root, OID.extendedKeyUsage)
+  const isAllowed = (purpose: string) => purposes?.some(({ whole }) => whole.equals(derOid(purpose))) ?? true
+  if (![OID.serverAuth, OID.clientAuth].every(isAllowed)) {
+    return 'its extended key usage does not include both serverAuth and clientAuth'
+  }
+  const uri = forbiddenUri(
+    root,
+    chain.flatMap((certificate) => certificateFacts(certificate).uris),
+  )
+  return uri === undefined ? undefined : `its name constraints do not permit "${uri}"`
+}
