@@ -10,6 +10,7 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from './resources/kinds.ts'
 import { RETRIED } from './resources/routes.ts'
+import { RETRY_BUDGET } from './resources/upstream-limits.ts'
 import { ELSEWHERE } from './resources/values.ts'
 
 type Json = Readonly<Record<string, unknown>>
@@ -103,12 +104,16 @@ function today(value: unknown): unknown {
     if (key === 'max_ejection_percent' && each === 100) continue
     // The original sends no request again that has reached nobody, unless somebody says so, and relies on gateways of other datacenters.
     if (key === 'retry_policy' && isDeepStrictEqual(each, RETRIED.retry_policy)) continue
+    // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
+    if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: RETRIED.retry_policy?.num_retries })) continue
+    // Consul sets neither: its Envoys eject nothing from a small cluster, and fail over while a target still has healthy instances.
+    if (key === 'always_eject_one_host' || (key === 'policy' && 'cluster_name' in value)) continue
     if (key === 'retry_host_predicate' || key === 'host_selection_retry_max_attempts') continue
     if (key === 'outlier_detection' && isOfGateways(each)) {
       said[key] = {}
       continue
     }
-    if (key === 'thresholds' && JSON.stringify(each).startsWith('[{"retry_budget"')) continue
+    if (key === 'circuit_breakers' && hasNoLimits(each)) continue
     if (key === 'retry_budget') continue
     // Of a cluster over others it means nothing.
     if (key === 'outlier_detection' && 'cluster_type' in value) continue
@@ -142,6 +147,9 @@ function today(value: unknown): unknown {
   }
   return withCertificates(said)
 }
+
+const hasNoLimits = (breakers: unknown): boolean =>
+  isDeepStrictEqual(breakers, {}) || isDeepStrictEqual(breakers, { thresholds: [RETRY_BUDGET] })
 
 const isOfGateways = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && 'split_external_local_origin_errors' in value

@@ -4,8 +4,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { MadeOnce } from '#base'
 import type { ProxyRuleset, RulesetCluster, SidecarRuleset } from '#mesh'
-import { clusterEndpoints } from './resources/clusters.ts'
+import { clusterEndpoints, upstreamOfCluster } from './resources/clusters.ts'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
+import { allUpstreams } from './resources/outbound.ts'
+import { outlierInputs, targetOutliers } from './resources/outlier-detection.ts'
 
 /** The endpoints that a ruleset was made into. */
 export interface ToldEndpoints extends Pick<ProxyResources, 'endpoints'> {
@@ -29,7 +31,7 @@ export function newEndpoints(ruleset: ProxyRuleset, before: ToldEndpoints): Prox
   for (const [index, cluster] of Clusters.entries()) {
     if (cluster === old[index]) continue
     const pairs = replacements.get([old[index]!, cluster], () => replacementsOf(old[index]!, cluster))
-    if (!pairs) return undefined
+    if (!pairs || !hasSameOutlierDetection(ruleset, old[index]!, cluster)) return undefined
     for (const [from, to] of pairs) replaced.set(from, to)
   }
   let found = 0
@@ -39,6 +41,17 @@ export function newEndpoints(ruleset: ProxyRuleset, before: ToldEndpoints): Prox
     return now ?? each
   })
   return found === replaced.size ? endpoints : undefined
+}
+
+/** By the old and the new version of a cluster. */
+const sameOutlierInputs = new MadeOnce<boolean>()
+
+/** Outlier detection is part of the cluster, and depends on how many endpoints are healthy. */
+function hasSameOutlierDetection(ruleset: SidecarRuleset, old: RulesetCluster, now: RulesetCluster): boolean {
+  if (sameOutlierInputs.get([old, now], () => isDeepStrictEqual(outlierInputs(old), outlierInputs(now)))) return true
+  const upstream = upstreamOfCluster(allUpstreams(ruleset), now.Name)
+  const outliers = (cluster: RulesetCluster) => upstream && targetOutliers(ruleset.Datacenter, cluster, upstream)
+  return isDeepStrictEqual(outliers(old), outliers(now))
 }
 
 type Replacements = readonly (readonly [from: LoadAssignment, to: LoadAssignment])[]

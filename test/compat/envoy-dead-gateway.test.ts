@@ -9,7 +9,8 @@ import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { freePorts } from '#local'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
-import { startEnvoy } from '../support/envoy.ts'
+import { type Envoy, startEnvoy } from '../support/envoy.ts'
+import { startService } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { silence } from '../support/silence.ts'
@@ -18,8 +19,11 @@ const LOOPBACK = '127.0.0.1'
 const CALLERS = 10
 const CALLS = 40
 const bed = new TestBed()
-const application = createServer((_, answer) => answer.end('from api'))
+const application = createServer(({ url }, response) => response.writeHead(url === '/bug' ? 500 : 200).end('from api'))
+const spare = createServer((_, response) => response.end('from spare'))
+let dc1: Datacenter
 let dc2: Datacenter
+let remoteGateway: Envoy
 let upstream = 0
 let gateway = 0
 
@@ -38,8 +42,8 @@ const registerGateway = (datacenter: Datacenter, id: string, Address: string, Po
     },
   })
 
-async function ask(): Promise<string> {
-  const options = { host: LOOPBACK, port: upstream, agent: false, signal: AbortSignal.timeout(10_000) }
+async function ask(path = '/'): Promise<string> {
+  const options = { host: LOOPBACK, port: upstream, path, agent: false, signal: AbortSignal.timeout(10_000) }
   const [answer] = await once(request(options).end(), 'response')
   return `${answer.statusCode} ${await text(answer)}`
 }
@@ -47,7 +51,7 @@ async function ask(): Promise<string> {
 before(async () => {
   const [first = 0, sidecar = 0, web = 0, ...more] = await freePorts(5)
   ;[upstream = 0, gateway = 0] = more
-  const dc1 = await datacenterAt('dc1')
+  dc1 = await datacenterAt('dc1')
   dc2 = await datacenterAt('dc2', [`${LOOPBACK}:${first}`])
   for (const datacenter of [dc1, dc2]) datacenter.startServer()
   await Promise.all([dc1.ready(), dc2.ready()])
@@ -55,7 +59,7 @@ before(async () => {
   await registerGateway(dc1, 'gateway', LOOPBACK, first)
   await start(dc1, 'gateway')
   await registerGateway(dc2, 'gateway', '127.0.0.2', gateway)
-  await start(dc2, 'gateway')
+  remoteGateway = await start(dc2, 'gateway')
   await readEachOther([dc1, dc2])
   const write = (body: object) => dc1.client.expect('PUT', '/v1/config', { body })
   await write({ Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'remote' } })
@@ -71,16 +75,19 @@ before(async () => {
   await dc1.client.expect('PUT', '/v1/agent/service/register', { body: caller })
   const envoy = await start(dc1, 'web-sidecar-proxy')
   await eventually('api answers', async () => assert.equal(await ask(), '200 from api'))
+  clusters = async () => String((await envoy.admin.request('GET', '/clusters')).body)
   knows = (address) =>
     eventually(`Envoy knows the gateway at ${address}`, async () => {
       const { body } = await envoy.admin.request('GET', '/clusters')
       assert.ok(String(body).includes(`::${address}:${gateway}::`))
     })
 })
+let clusters: () => Promise<string>
 let knows: (address: string) => Promise<unknown>
 
 after(async () => {
   application.close()
+  spare.close()
   await bed.stop()
 })
 
@@ -110,4 +117,23 @@ test('no request fails while nobody answers at one of two gateways', async () =>
   await knows('127.0.0.4')
   assert.deepEqual(await failures(), [])
   await speak()
+})
+
+test('requests fail over when no gateway can be reached, and not for 500s from behind the gateways', async () => {
+  const write = (body: object) => dc1.client.expect('PUT', '/v1/config', { body })
+  await dc2.client.expect('PUT', '/v1/agent/service/deregister/silent')
+  await write({ Kind: 'service-defaults', Name: 'spare', Protocol: 'http' })
+  await startService(bed, dc1, { name: 'spare', program: spare })
+  const Failover = { '*': { Targets: [{ Service: 'spare', Datacenter: 'dc1' }] } }
+  await write({ Kind: 'service-resolver', Name: 'api', Failover })
+  await eventually('Envoy has the failover and one gateway', async () => {
+    const now = await clusters()
+    return /^failover-target~1~.*::health_flags::healthy/m.test(now) && !/127\.0\.0\.4|^api\.\S+::127/m.test(now)
+  })
+  for (let call = 0; call < 10; call++) assert.equal(await ask('/bug'), '500 from api')
+  assert.equal(await ask(), '200 from api')
+
+  await remoteGateway.program.stop()
+  await eventually('the failover target responds', async () => assert.equal(await ask(), '200 from spare'))
+  for (let call = 0; call < 10; call++) assert.equal(await ask(), '200 from spare')
 })

@@ -8,8 +8,9 @@ import { typed } from '../messages.ts'
 import { assignments, discoveryOf } from './discovery.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
+import { isRemote, targetOutliers } from './outlier-detection.ts'
 import { upstreamTls } from './tls.ts'
-import { upstreamLimits } from './upstream-limits.ts'
+import { RETRY_BUDGET, upstreamLimits } from './upstream-limits.ts'
 import { HEALTHY_ONLY, seconds } from './values.ts'
 
 /** Who calls upstreams. */
@@ -35,20 +36,21 @@ function clustersOf(
   upstream: RulesetUpstream,
   balancer: LoadBalancer | null,
 ): Cluster[] {
-  const targets = cluster.Targets.map((target, at, all) => {
-    const made = targetCluster(ruleset, target, upstream, balancer)
-    if (all.length === 1) return isAway(ruleset, target) ? { ...made, ...leavingOut(made) } : made
-    // Where gateways lead to a target, its failures alone tell that nobody is left there. Envoy would keep its only endpoint.
-    return at === all.length - 1
-      ? made
-      : { ...made, outlier_detection: { max_ejection_percent: 100, ...made.outlier_detection } }
-  })
+  const outliers = targetOutliers(ruleset.Datacenter, cluster, upstream)
+  const targets = cluster.Targets.map(
+    (target, index): Cluster => ({
+      ...targetCluster(ruleset, target, upstream, balancer),
+      outlier_detection: outliers[index]!,
+    }),
+  )
   if (targets.length === 1) return targets
   const over: Cluster = {
     name: cluster.Name,
     connect_timeout: seconds(cluster.ConnectTimeoutMs),
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
+    // Envoy counts retries against the cluster that the route names.
+    circuit_breakers: { thresholds: [RETRY_BUDGET] },
     cluster_type: {
       name: 'envoy.clusters.aggregate',
       typed_config: typed('envoy.extensions.clusters.aggregate.v3.ClusterConfig', {
@@ -56,49 +58,26 @@ function clustersOf(
       }),
     },
   }
-  return [...targets, over]
-}
-
-/** Whether a target is in another datacenter, so that gateways lead there. */
-const isAway = ({ Datacenter }: Caller, { SNI }: RulesetTarget): boolean =>
-  SNI.includes('.internal.') && !SNI.includes(`.${Datacenter}.internal.`)
-
-/** Of any number of endpoints, one stays. */
-const ALL_BUT_ONE = 99
-
-/**
- * Leaves out gateways that cannot be reached, first for a second; not those behind which an application fails, unless somebody wants
- * that. A gateway whose service has nobody left looks like one that cannot be reached: without the last one, callers would go on to
- * fail when the service is back. Many requests may have to find another gateway at once.
- */
-function leavingOut({ outlier_detection: said = {}, circuit_breakers: limits }: Cluster): Partial<Cluster> {
-  const [threshold = {}] = limits?.thresholds ?? []
-  const retry_budget = { budget_percent: { value: 100 }, min_retry_concurrency: 100 }
-  return {
-    circuit_breakers: { thresholds: [{ ...threshold, retry_budget }] },
-    outlier_detection:
-      Object.keys(said).length > 0
-        ? said
-        : {
-            ...{ split_external_local_origin_errors: true, consecutive_local_origin_failure: 2 },
-            ...{ enforcing_consecutive_5xx: 0, max_ejection_percent: ALL_BUT_ONE },
-            ...{ interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
-          },
-  }
+  const members = targets.map((member) =>
+    member.load_assignment ? { ...member, load_assignment: { ...member.load_assignment, ...NO_SPILLOVER } } : member,
+  )
+  return [...members, over]
 }
 
 function targetCluster(
-  { Service, TLS }: Caller,
-  { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints }: RulesetTarget,
+  { Service, Datacenter, TLS }: Caller,
+  target: RulesetTarget,
   upstream: RulesetUpstream,
   balancer: LoadBalancer | null,
 ): Cluster {
+  const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
+  const thresholds = { ...upstreamLimits(upstream), ...(isRemote(Datacenter, target) ? RETRY_BUDGET : {}) }
   return {
     name: Name,
     ...discoveryOf(Name, Endpoints),
     connect_timeout: seconds(ConnectTimeoutMs),
     ...balancing(balancer),
-    ...upstreamLimits(upstream),
+    circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
     transport_socket: upstreamTls(Service, SNI, SpiffeIDs, TLS.Outgoing),
     ...HEALTHY_ONLY,
     alt_stat_name: Name,
@@ -106,14 +85,24 @@ function targetCluster(
   }
 }
 
+/** The upstream whose settings a cluster has: the first that routes to it. */
+export const upstreamOfCluster = (upstreams: readonly RulesetUpstream[], name: string): RulesetUpstream | undefined =>
+  upstreams.find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
+
 /** The endpoints of all clusters that ask for theirs. */
 export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)
+
+/** A target keeps all requests while it has a healthy endpoint. By default Envoy fails over a share of them below 72 % health. */
+const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 
 const made = new MadeOnce<readonly LoadAssignment[]>()
 
 /** The endpoints of one cluster: the same objects for all proxies that have it. */
 export const clusterEndpoints = (cluster: RulesetCluster): readonly LoadAssignment[] =>
-  made.get([cluster], () => cluster.Targets.flatMap(({ Name, Endpoints }) => assignments(Name, Endpoints)))
+  made.get([cluster], () => {
+    const all = cluster.Targets.flatMap(({ Name, Endpoints }) => assignments(Name, Endpoints))
+    return cluster.Targets.length === 1 ? all : all.map((assignment) => ({ ...assignment, ...NO_SPILLOVER }))
+  })
 
 const POLICIES: Readonly<Record<string, NonNullable<Cluster['lb_policy']>>> = {
   least_request: 'LEAST_REQUEST',

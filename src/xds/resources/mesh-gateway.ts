@@ -10,6 +10,7 @@ import { typed } from '../messages.ts'
 import { assignments, discoveryOf, lookedUpOften, nameMeaning } from './discovery.ts'
 import { tcpProxyToAny } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
+import { instanceOutliers } from './outlier-detection.ts'
 import { addressOf, HEALTHY_ONLY, seconds, TLS_INSPECTOR } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
@@ -101,7 +102,7 @@ const passingCluster = (ruleset: MeshGatewayRuleset, { name, endpoints }: Destin
   name,
   ...discoveryOf(name, endpoints, nameMeaning(ruleset.Config, 'STRICT_DNS')),
   connect_timeout: seconds(ruleset.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
-  outlier_detection: {},
+  outlier_detection: instanceOutliers(endpoints),
   ...HEALTHY_ONLY,
 })
 

@@ -10,28 +10,33 @@ import { seconds } from './values.ts'
 
 const NS_PER_MS = 1e6
 
-/** The limits and the passive health check of an upstream's clusters. */
-export function upstreamLimits({
-  Config,
-}: Pick<RulesetUpstream, 'Config'>): Pick<Cluster, 'circuit_breakers' | 'outlier_detection'> {
+type Configured = Pick<RulesetUpstream, 'Config'>
+type Thresholds = NonNullable<NonNullable<Cluster['circuit_breakers']>['thresholds']>[number]
+
+/** The circuit breaker thresholds that are configured for an upstream. */
+export function upstreamLimits({ Config }: Configured): Thresholds {
   const limits = spelledAlike(Config['limits'])
-  const threshold = {
+  return {
     ...number('max_connections', limits['maxconnections']),
     ...number('max_pending_requests', limits['maxpendingrequests']),
     ...number('max_requests', limits['maxconcurrentrequests']),
   }
+}
+
+/** The outlier detection that is configured for an upstream; empty where none is. */
+export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster['outlier_detection']> {
   const health = spelledAlike(Config['passive_health_check'])
   return {
-    circuit_breakers: Object.keys(threshold).length === 0 ? {} : { thresholds: [threshold] },
-    outlier_detection: {
-      ...number('consecutive_5xx', health['maxfailures'] || undefined),
-      ...time('interval', health['interval'] || undefined),
-      ...time('base_ejection_time', health['baseejectiontime']),
-      ...number('max_ejection_percent', health['maxejectionpercent']),
-      ...number('enforcing_consecutive_5xx', health['enforcingconsecutive5xx']),
-    },
+    ...number('consecutive_5xx', health['maxfailures'] || undefined),
+    ...time('interval', health['interval'] || undefined),
+    ...time('base_ejection_time', health['baseejectiontime']),
+    ...number('max_ejection_percent', health['maxejectionpercent']),
+    ...number('enforcing_consecutive_5xx', health['enforcingconsecutive5xx']),
   }
 }
+
+/** When a gateway fails, all requests are retried at once. Envoy's default allows three retries at a time. */
+export const RETRY_BUDGET: Thresholds = { retry_budget: { budget_percent: { value: 100 }, min_retry_concurrency: 100 } }
 
 /** A field with a number, where there is one: 0 is one, too. */
 function number<F extends string>(field: F, value: unknown): { readonly [K in F]?: number } {
