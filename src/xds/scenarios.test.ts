@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { compared } from './compared-fixture.ts'
 import type { ResourceKind } from './resources/kinds.ts'
 import { MOVING } from './resources/mesh-gateway.ts'
-import { HEALTHY_ONLY } from './resources/values.ts'
+import { ADS, HEALTHY_ONLY } from './resources/values.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './scenario-fixture.ts'
 
 /**
@@ -18,7 +18,7 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './scenario-fixtu
  * other datacenters are found again when they have moved.
  */
 function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
-  const recorded = scenario.resources?.[kind] ?? []
+  const recorded = withOutboundRds(scenario.resources ?? {})[kind] ?? []
   const isOfGateway = kind === 'clusters' && scenario.proxy.includes('-gateway mesh')
   const isAway = ({ name }: { readonly name?: unknown }) => String(name).startsWith('dc2.')
   const resources: typeof recorded = isOfGateway
@@ -41,6 +41,20 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
     const second = JSON.stringify(value).replaceAll('a.example', 'b.example').replace('f06cb2ea', '4da6de24')
     return [...(value as readonly unknown[]), ...JSON.parse(second.replace('api.default', 'admin.default'))]
   })
+}
+
+type Recorded = NonNullable<Scenario['resources']>
+
+/** Consul puts the route of a default chain into the upstream's listener. Hanse serves it by RDS, so that open connections see changes. */
+function withOutboundRds(recorded: Recorded): Recorded {
+  const routes = [...(recorded.routes ?? [])]
+  const listeners = JSON.parse(JSON.stringify(recorded.listeners ?? []), (_, value) => {
+    if (!value?.route_config || !value.stat_prefix.startsWith('upstream.')) return value
+    const { route_config: inline, ...manager } = value
+    routes.push({ ...inline, validate_clusters: true })
+    return { ...manager, rds: { config_source: ADS, route_config_name: inline.name } }
+  })
+  return { ...recorded, listeners, routes }
 }
 
 function withGrpcCheck(resources: readonly object[], kind: ResourceKind): readonly object[] {

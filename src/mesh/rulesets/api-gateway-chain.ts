@@ -71,11 +71,11 @@ function entryNode({ Chain }: RulesetUpstream): string {
 /** The node of a rule: that of its service, or one that shares requests among several. `own`: what is said of the only service. */
 function nextNode(
   key: string,
-  { Services }: HostRule,
+  rule: HostRule,
   services: ReadonlyMap<string, RulesetUpstream>,
   nodes: Map<string, DiscoveryGraphNode | null>,
 ): { readonly next: string; readonly own?: Filters } {
-  const known = (Services ?? []).flatMap((said) => {
+  const known = (rule.Services ?? []).flatMap((said) => {
     const service = services.get(said.Name)
     return service ? [{ said, node: entryNode(service) }] : []
   })
@@ -86,12 +86,28 @@ function nextNode(
   const splits = known.flatMap(({ said, node }, index) => {
     const Definition = ServiceSplit.of({ Service: said.Name, ...headersOf([said]) })
     const inner = nodes.get(node)?.Splits
-    if (!inner) return [{ Definition, Weight: shares[index]! * PERCENT, NextNode: node }]
-    return inner.flatMap((split) =>
-      split
-        ? [{ ...split, Definition: withHeadersOf(Definition, split.Definition), Weight: shares[index]! * split.Weight }]
-        : [],
-    )
+    const own = inner
+      ? inner.flatMap((split) =>
+          split
+            ? [
+                {
+                  ...split,
+                  Definition: withHeadersOf(Definition, split.Definition),
+                  Weight: shares[index]! * split.Weight,
+                },
+              ]
+            : [],
+        )
+      : [{ Definition, Weight: shares[index]! * PERCENT, NextNode: node }]
+    const { RetryFilter, TimeoutFilter, URLRewrite } = said.Filters
+    if (!RetryFilter && !TimeoutFilter && !URLRewrite) return own
+    // A split carries header changes only. The other filters of its service go into a router with one route behind it.
+    return own.map((split, position) => {
+      const NextNode = `router:${key}:${index}:${position}`
+      const Routes = [routeOf(undefined, destinationOf([rule, said]), split.NextNode)]
+      nodes.set(NextNode, DiscoveryGraphNode.of({ Type: 'router', Name: NextNode, Routes }))
+      return { ...split, NextNode }
+    })
   })
   const weights = sharesOf(splits.map(({ Weight }) => Weight))
   const Splits = splits.map((split, index) => DiscoverySplit.of({ ...split, Weight: weights[index]! / PERCENT }))

@@ -202,6 +202,8 @@ export interface TransparentDestination {
   readonly Address: string
   readonly Port: number
   readonly Protocol: string
+  /** From the service's resolver: 0 for the default, negative for no timeout. */
+  readonly RequestTimeoutMs: number
   readonly Target: RulesetTarget
 }
 

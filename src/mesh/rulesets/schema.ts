@@ -203,7 +203,15 @@ const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules',
   Upstreams: items(
     struct('TransparentUpstream', { Upstream, Addresses: items(string), InstanceAddresses: items(string) }),
   ),
-  Destinations: items(struct('TransparentDestination', { Address: string, Port: number, Protocol: string, Target })),
+  Destinations: items(
+    struct('TransparentDestination', {
+      Address: string,
+      Port: number,
+      Protocol: string,
+      RequestTimeoutMs: number,
+      Target,
+    }),
+  ),
 })
 const Leaf: Struct<ruleset.RulesetLeaf> = struct('RulesetLeaf', {
   CertPEM: string,

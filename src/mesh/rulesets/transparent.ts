@@ -13,6 +13,7 @@ import { hasChain, questionAbout, type UpstreamContext, type UpstreamQuestion } 
 
 /** Where connections are redirected to unless somebody says otherwise. */
 const OUTBOUND_PORT_DEFAULT = 15_001
+const NS_PER_MS = 1e6
 
 /** What a sidecar may call without having named it. */
 export interface TransparentInputs {
@@ -120,10 +121,14 @@ function destinationsOf(
     const { Service, Datacenter, Destination } = called
     const target = built.clusters[0]?.Targets[0]
     if (Destination === null || Datacenter !== datacenter || !target) continue
+    const resolver = Object.values(built.upstream.Chain.Nodes ?? {}).find(
+      (node) => node?.Resolver?.Target === target.TargetID,
+    )?.Resolver
+    const RequestTimeoutMs = Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS
     for (const Address of Destination.Addresses ?? []) {
       const key = `${Address} ${Destination.Port}`
       const SNI = destinationSni(trustDomain, Service, Datacenter, Address)
-      const destination = { Address, Port: Destination.Port, Protocol: built.upstream.Protocol }
+      const destination = { Address, Port: Destination.Port, Protocol: built.upstream.Protocol, RequestTimeoutMs }
       if (!found.has(key)) found.set(key, { ...destination, Target: { ...target, Name: SNI, SNI } })
     }
   }

@@ -133,6 +133,7 @@ class Explanation {
     if (Number(resolver.RequestTimeout) > 0) {
       this.#say(depth + 1, `a request is given up after ${formatDuration(resolver.RequestTimeout)}`, entry)
     }
+    if (Number(resolver.RequestTimeout) < 0) this.#say(depth + 1, 'requests have no timeout', entry)
     if (LoadBalancer?.Policy) this.#say(depth + 1, `balanced by ${LoadBalancer.Policy}`, entry)
     for (const other of others) this.#target(depth + 1, 'when none of them is healthy: ', other, entry)
   }
@@ -168,6 +169,7 @@ function wordsOf(destination: RouteDestination | null): readonly string[] {
   return [
     ...(PrefixRewrite === '' ? [] : [`with ${PrefixRewrite} in the place of that path`]),
     ...(Number(RequestTimeout) > 0 ? [`given up after ${formatDuration(RequestTimeout)}`] : []),
+    ...(Number(RequestTimeout) < 0 ? ['without a timeout'] : []),
     ...(NumRetries > 0 ? [`tried again up to ${NumRetries} times`] : []),
   ]
 }

@@ -16,7 +16,7 @@ import {
 } from '#mesh'
 import { LOCAL_APP } from '../resources/inbound.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
-import { allUpstreams } from '../resources/outbound.ts'
+import { allUpstreams, routesNames } from '../resources/outbound.ts'
 import { isFrom, type RenderContext } from '../resources/render-context.ts'
 import { extAuthz } from './ext-authz.ts'
 import type { Direction, ExtendedProxy, Extension, PlacedResource } from './extension.ts'
@@ -209,9 +209,11 @@ class Places {
   constructor(proxy: ExtendedProxy) {
     this.#proxy = proxy
     const targets = new Map(proxy.clusters.map(({ Name, Targets }) => [Name, Targets.map((target) => target.Name)]))
-    for (const { Name, ID, Listener, ClusterOfNode } of proxy.upstreams) {
+    for (const upstream of proxy.upstreams) {
+      const { Name, Listener, ClusterOfNode } = upstream
       const clusters = Object.values(ClusterOfNode)
-      for (const each of [ID, Listener.Name, ...clusters, ...clusters.flatMap((name) => targets.get(name) ?? [])])
+      const members = clusters.flatMap((name) => targets.get(name) ?? [])
+      for (const each of [...routesNames(upstream), Listener.Name, ...clusters, ...members])
         this.#upstreams.set(each, Name)
     }
   }

@@ -7,6 +7,7 @@ import { LAMBDA_ARN, type RulesetUpstream } from '#mesh'
 import { typed } from '../messages.ts'
 import type { Cluster, Filter } from '../resources/kinds.ts'
 import { managerOf } from '../resources/listener-settings.ts'
+import { routesNames } from '../resources/outbound.ts'
 import { publicTls } from '../resources/tls.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 import { beforeLast, type Extension, withHttpFilters } from './extension.ts'
@@ -19,7 +20,7 @@ export function lambda(
   upstreams: readonly RulesetUpstream[],
 ): Extension {
   // One listener may be for many upstreams, and tells requests apart by the names of their routes.
-  const routes = new Set(upstreams.map(({ ID }) => ID))
+  const routes = new Set(upstreams.flatMap(routesNames))
   const clusters = new Set(upstreams.flatMap(ownClusters))
   const region = Region || (LAMBDA_ARN.exec(ARN)?.[1] ?? '')
   const host = `lambda.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`

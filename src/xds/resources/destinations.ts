@@ -9,9 +9,13 @@ import { assignments, discoveryOf } from './discovery.ts'
 import { httpManager, tcpProxyToAny } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from './kinds.ts'
+import { gatewayOutliers } from './outlier-detection.ts'
+import { RETRIED } from './routes.ts'
 import { upstreamTls } from './tls.ts'
-import { ELSEWHERE, HEALTHY_ONLY, seconds } from './values.ts'
+import { RETRY_BUDGET } from './upstream-limits.ts'
+import { ELSEWHERE, HEALTHY_ONLY, routeTimeout, seconds } from './values.ts'
 
+type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
 type Predicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
 
@@ -55,20 +59,25 @@ export function destinationRoutes(ruleset: SidecarRuleset): RouteConfiguration[]
   return portsOf(requests).map((port) => {
     const hosts = requests
       .filter(({ Port }) => Port === port)
-      .map(({ Address, Target }) => hostOf(Target.Name, Address))
+      .map(({ Address, Target, RequestTimeoutMs }) =>
+        hostOf(Target.Name, Address, { ...RETRIED, ...routeTimeout('timeout', RequestTimeoutMs) }),
+      )
     return {
       name: routesName(ruleset, port),
-      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(ELSEWHERE, '*')])],
+      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(ELSEWHERE, '*', UNLIMITED)])],
       validate_clusters: true,
       ignore_port_in_host_matching: true,
     }
   })
 }
 
-const hostOf = (cluster: string, domain: string) => ({
+/** Requests to hosts outside the mesh get no timeouts for sharing a port with a destination. */
+const UNLIMITED: Action = { timeout: '0s', idle_timeout: '0s' }
+
+const hostOf = (cluster: string, domain: string, action: Action) => ({
   name: cluster,
   domains: [domain],
-  routes: [{ match: { prefix: '/' }, route: { cluster } }],
+  routes: [{ match: { prefix: '/' }, route: { cluster, ...action } }],
 })
 
 /** The filters that find names in connections, at those ports alone that have destinations with names. */
@@ -99,7 +108,8 @@ export const destinationClusters = ({ Service, Transparent, TLS }: SidecarRulese
     name: Name,
     ...discoveryOf(Name, Endpoints),
     connect_timeout: seconds(ConnectTimeoutMs),
-    outlier_detection: {},
+    circuit_breakers: { thresholds: [RETRY_BUDGET] },
+    outlier_detection: gatewayOutliers(Endpoints),
     transport_socket: upstreamTls(Service, SNI, SpiffeIDs, TLS.Outgoing),
     ...HEALTHY_ONLY,
     alt_stat_name: Name,

@@ -2,9 +2,9 @@
  * Where the application calls its upstreams: one listener for each, on this machine alone.
  */
 import { PREPARED_QUERY, type RulesetUpstream, type SidecarRuleset, seesRequests } from '#mesh'
-import { httpManager, oneRoute, type TcpDestination, tcpProxyToAny } from './http-manager.ts'
+import { httpManager, type TcpDestination, tcpProxyToAny } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
-import { chainRoutes, RETRIED } from './routes.ts'
+import { chainRoutes } from './routes.ts'
 import { addressOf, balanced } from './values.ts'
 
 /** All upstreams: those with listeners of their own, and those that are called by their virtual addresses. */
@@ -15,17 +15,39 @@ export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarRules
 ]
 
 /** The listener of an upstream. */
-export const upstreamListener = (upstream: RulesetUpstream): Listener => ({
+export const upstreamListener = (ruleset: SidecarRuleset, upstream: RulesetUpstream): Listener => ({
   name: upstream.Listener.Name,
   address: addressOf(upstream.Listener),
-  filter_chains: [{ filters: [upstreamFilter(upstream)] }],
+  filter_chains: [{ filters: [upstreamFilter(upstream, routesName(ruleset, upstream))] }],
   traffic_direction: 'OUTBOUND',
   ...balanced(upstream.Config['balance_outbound_connections']),
 })
 
-/** The routes that the listener of an upstream asks for: those of a chain that somebody configured. */
-export const upstreamRoutes = (upstream: RulesetUpstream): RouteConfiguration[] =>
-  seesRequests(upstream.Protocol) && !upstream.Chain.Default ? [chainRoutes(upstream)] : []
+/**
+ * The route configuration of an upstream. Listeners always get it by RDS, under a name that no config entry changes. With inline
+ * routes, a changed chain would replace the listener, and open connections would keep routing to clusters that are removed.
+ */
+export function upstreamRoutes(ruleset: SidecarRuleset, upstream: RulesetUpstream): RouteConfiguration[] {
+  if (!seesRequests(upstream.Protocol)) return []
+  const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
+  return [chainRoutes(upstream, routesName(ruleset, upstream), host)]
+}
+
+/** The names that the route configuration of an upstream may have: its ID, or one of its own where another upstream has that ID. */
+export const routesNames = ({ ID, Listener }: RulesetUpstream): readonly [shared: string, own: string] => [
+  ID,
+  Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
+]
+
+/** Upstreams with one ID may differ in connect timeout or mesh gateway mode, and so in their clusters. */
+export function routesName({ Upstreams, Datacenter }: SidecarRuleset, upstream: RulesetUpstream): string {
+  const [shared, own] = routesNames(upstream)
+  const first = Upstreams.find(({ ID }) => ID === upstream.ID)
+  if (!first || first.Listener.Name === upstream.Listener.Name) return shared
+  // A transparent upstream takes its settings from the first explicit one, except for the default gateway mode.
+  const isLocalTransparent = upstream.Listener.Name === upstream.ID && upstream.Datacenter === Datacenter
+  return isLocalTransparent ? shared : own
+}
 
 const hostOf = ({ ID, Name, Datacenter, Chain }: RulesetUpstream) =>
   ID.startsWith(PREPARED_QUERY)
@@ -36,18 +58,12 @@ const hostOf = ({ ID, Name, Datacenter, Chain }: RulesetUpstream) =>
 export const upstreamStatPrefix = (upstream: RulesetUpstream): string =>
   `upstream.${hostOf(upstream).replace(':', '_')}`
 
-/** What happens with connections to an upstream. */
-export function upstreamFilter(upstream: RulesetUpstream): Filter {
-  const { ID, Protocol, Chain, Splits } = upstream
-  const host = hostOf(upstream)
+/** The network filter for connections to an upstream. @param routes - the name of its route configuration */
+export function upstreamFilter(upstream: RulesetUpstream, routes = upstream.ID): Filter {
+  const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
   if (!seesRequests(Protocol)) return tcpProxyToAny(statPrefix, tcpDestination(Splits))
-  const cluster = Splits[0]?.Cluster ?? ''
-  return httpManager({
-    statPrefix,
-    protocol: Protocol,
-    routes: Chain.Default ? oneRoute(ID, host, cluster, RETRIED) : ID,
-  })
+  return httpManager({ statPrefix, protocol: Protocol, routes })
 }
 
 function tcpDestination(splits: RulesetUpstream['Splits']): TcpDestination {

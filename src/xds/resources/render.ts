@@ -32,11 +32,14 @@ function sidecarResources(ruleset: SidecarRuleset): ProxyResources {
     listeners: [
       withBothFamilies(ruleset, publicListener(ruleset)),
       ...exposedListeners(ruleset),
-      ...ruleset.Upstreams.map(upstreamListener),
-      ...(ruleset.Collector ? [upstreamListener(ruleset.Collector)] : []),
+      ...ruleset.Upstreams.map((upstream) => upstreamListener(ruleset, upstream)),
+      ...(ruleset.Collector ? [upstreamListener(ruleset, ruleset.Collector)] : []),
       ...transparentListeners(ruleset).map((listener) => withBothFamilies(ruleset, listener)),
     ],
-    routes: distinct([...Upstreams.flatMap(upstreamRoutes), ...destinationRoutes(ruleset)]),
+    routes: distinct([
+      ...Upstreams.flatMap((upstream) => upstreamRoutes(ruleset, upstream)),
+      ...destinationRoutes(ruleset),
+    ]),
   }
 }
 

@@ -4,6 +4,7 @@
 import type {
   DiscoveryGraphNode,
   DiscoveryRoute,
+  DiscoverySplit,
   HeaderModifiers,
   LoadBalancer,
   RouteDestination,
@@ -13,7 +14,7 @@ import type { RulesetUpstream } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Route, RouteConfiguration } from './kinds.ts'
 import { headerMatch, methodMatch } from './matches.ts'
-import { seconds } from './values.ts'
+import { routeTimeout, seconds } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Match = Message<'envoy.config.route.v3.RouteMatch'>
@@ -23,12 +24,11 @@ const NS_PER_MS = 1e6
 const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
 
-/** The routes of an upstream whose chain was configured. */
-export function chainRoutes(upstream: RulesetUpstream): RouteConfiguration {
-  const routes = routesOf(upstream)
+/** The route configuration of an upstream. */
+export function chainRoutes(upstream: RulesetUpstream, name: string, host: string): RouteConfiguration {
   return {
-    name: upstream.ID,
-    virtual_hosts: [{ name: upstream.Name, domains: ['*'], routes }],
+    name,
+    virtual_hosts: [{ name: host, domains: ['*'], routes: routesOf(upstream) }],
     // A route never leads to a cluster that Envoy does not know: it keeps the routes that it has.
     validate_clusters: true,
   }
@@ -56,27 +56,63 @@ function routeTo(
 ): Route[] {
   const node = upstream.Chain.Nodes?.[nodeName]
   if (!node) return []
-  const target = targetOf(upstream, node, nodeName)
-  if (!target) return []
-  return [{ match, route: { ...target, ...actionOf(destination, node) }, ...headerChanges(destination) }]
+  const headers = headerChanges(destination)
+  if (node.Type === 'splitter') {
+    const groups = splitGroups(upstream, node.Splits ?? [], destination)
+    return splitRoutes(groups, match).map((route) => ({ ...route, ...headers }))
+  }
+  const cluster = upstream.ClusterOfNode[nodeName]
+  return cluster === undefined ? [] : [{ match, route: { cluster, ...actionOf(destination, node) }, ...headers }]
 }
 
-/** One cluster, or several by weight. */
-function targetOf(upstream: RulesetUpstream, node: DiscoveryGraphNode, nodeName: string): Action | undefined {
-  if (node.Type !== 'splitter') {
-    const cluster = upstream.ClusterOfNode[nodeName]
-    return cluster === undefined ? undefined : { cluster, ...hashPolicies(node.LoadBalancer) }
-  }
-  const clusters = (node.Splits ?? []).flatMap((split) => {
-    const name = upstream.ClusterOfNode[split?.NextNode ?? '']
-    if (!split || name === undefined) return []
+type WeightedCluster = Message<'envoy.config.route.v3.WeightedCluster.ClusterWeight'>
+
+/** Splits whose requests get the same timeouts, retries and hash policies. */
+interface SplitGroup {
+  readonly action: Action
+  readonly clusters: WeightedCluster[]
+  weight: number
+}
+
+/** Groups the splits of a splitter. Groups without weight are left out: Envoy rejects them. */
+function splitGroups(
+  { Chain, ClusterOfNode }: RulesetUpstream,
+  splits: readonly (DiscoverySplit | null)[],
+  destination: RouteDestination | undefined,
+): SplitGroup[] {
+  const groups = new Map<string, SplitGroup>()
+  for (const split of splits) {
+    if (!split) continue
+    // An API gateway puts a router with one route behind a split whose service has filters of its own.
+    const own = Chain.Nodes?.[split.NextNode]?.Routes?.[0]
+    const resolver = own?.NextNode ?? split.NextNode
+    const [node, name] = [Chain.Nodes?.[resolver], ClusterOfNode[resolver]]
+    if (!node || name === undefined) continue
+    const action = actionOf(own?.Definition?.Destination ?? destination, node)
+    const key = JSON.stringify(action)
+    const group = groups.get(key) ?? { action, clusters: [], weight: 0 }
     const weight = Math.round(split.Weight * (TOTAL_WEIGHT / 100))
-    return [{ name, weight, ...headerChanges(split.Definition ?? undefined) }]
-  })
-  return {
-    weighted_clusters: { clusters, total_weight: TOTAL_WEIGHT },
-    ...hashPolicies(node.LoadBalancer),
+    group.clusters.push({ name, weight, ...headerChanges(split.Definition ?? undefined) })
+    group.weight += weight
+    groups.set(key, group)
   }
+  return [...groups.values()].filter(({ weight }) => weight > 0)
+}
+
+/**
+ * One route for each group, since Envoy has timeouts and hash policies per route and not per weighted cluster. Envoy draws one random
+ * number per request and compares every `runtime_fraction` with it, so the fractions are cumulative. The last route takes the rest.
+ */
+function splitRoutes(groups: readonly SplitGroup[], match: Match): Route[] {
+  let numerator = 0
+  return groups.map(({ action, clusters, weight }, index) => {
+    numerator += weight
+    const fraction: Match = { runtime_fraction: { default_value: { numerator, denominator: 'TEN_THOUSAND' } } }
+    return {
+      match: index === groups.length - 1 ? match : { ...match, ...fraction },
+      route: { weighted_clusters: { clusters, total_weight: weight }, ...action },
+    }
+  })
 }
 
 function matchOf(http: RouteHttpMatch | null): Match {
@@ -103,14 +139,13 @@ function matchOf(http: RouteHttpMatch | null): Match {
   }
 }
 
-/** What a route does besides choosing where a request goes. */
-function actionOf(destination: RouteDestination | undefined, { Resolver }: DiscoveryGraphNode): Action {
-  const timeoutMs = Number(destination?.RequestTimeout || Resolver?.RequestTimeout || 0) / NS_PER_MS
-  const idleMs = Number(destination?.IdleTimeout ?? 0) / NS_PER_MS
+/** The settings of a route to a resolver node. The route's own RequestTimeout overrides the resolver's. */
+function actionOf(destination: RouteDestination | undefined, { Resolver, LoadBalancer }: DiscoveryGraphNode): Action {
   return {
+    ...hashPolicies(LoadBalancer),
     ...(destination?.PrefixRewrite ? { prefix_rewrite: destination.PrefixRewrite } : {}),
-    ...(timeoutMs > 0 ? { timeout: seconds(timeoutMs) } : {}),
-    ...(idleMs > 0 ? { idle_timeout: seconds(idleMs) } : {}),
+    ...routeTimeout('timeout', Number(destination?.RequestTimeout || Resolver?.RequestTimeout || 0) / NS_PER_MS),
+    ...routeTimeout('idle_timeout', Number(destination?.IdleTimeout ?? 0) / NS_PER_MS),
     ...retryPolicy(destination),
   }
 }
@@ -146,7 +181,8 @@ function retryPolicy(destination: RouteDestination | undefined): Action {
   return {
     retry_policy: {
       ...ELSEWHERE,
-      ...(conditions.length > 0 ? { retry_on: conditions.join(',') } : {}),
+      // Without a condition Envoy retries nothing, whatever NumRetries is.
+      retry_on: conditions.join(',') || 'connect-failure',
       ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),
       ...(codes.length > 0 ? { retriable_status_codes: codes } : {}),
     },

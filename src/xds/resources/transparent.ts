@@ -7,7 +7,7 @@ import { type SidecarRuleset, serviceSni, serviceSpiffeId, type TransparentUpstr
 import { destinationChains, destinationClusters, inspectors } from './destinations.ts'
 import { tcpProxy, tcpProxyToAny } from './http-manager.ts'
 import type { Cluster, FilterChain, Listener } from './kinds.ts'
-import { upstreamFilter, upstreamStatPrefix } from './outbound.ts'
+import { routesName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
 import { upstreamTls } from './tls.ts'
 import { addressOf, ELSEWHERE, ORIGINAL_DESTINATION, seconds } from './values.ts'
 
@@ -37,10 +37,12 @@ const prefixes = (addresses: readonly string[]) =>
   addresses.map((address) => ({ address_prefix: address, prefix_len: isIP(address) === 6 ? 128 : 32 }))
 
 function upstreamChains(
-  { TrustDomain, Datacenter }: SidecarRuleset,
+  ruleset: SidecarRuleset,
   { Upstream, Addresses, InstanceAddresses }: TransparentUpstream,
 ): FilterChain[] {
-  const whole = { filter_chain_match: { prefix_ranges: prefixes(Addresses) }, filters: [upstreamFilter(Upstream)] }
+  const { TrustDomain, Datacenter } = ruleset
+  const filter = upstreamFilter(Upstream, routesName(ruleset, Upstream))
+  const whole = { filter_chain_match: { prefix_ranges: prefixes(Addresses) }, filters: [filter] }
   if (InstanceAddresses.length === 0) return [whole]
   const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))
   const filters = [tcpProxyToAny(upstreamStatPrefix(Upstream), { cluster })]

@@ -23,6 +23,20 @@ export function addressOf(place: {
 /** A time as protobuf's JSON has it. */
 export const seconds = (ms: number): string => `${ms / 1000}s`
 
+/** Envoy rejects durations of about 292 years and more. */
+const MAX_TIMEOUT_MS = 9e12
+
+/**
+ * A timeout of a route. In config entries 0 keeps Envoy's default and a negative value turns the timeout off, for which Envoy uses 0.
+ * Envoy counts whole milliseconds, so a fraction of one is rounded up.
+ */
+export function routeTimeout(
+  field: 'timeout' | 'idle_timeout',
+  ms: number,
+): Pick<Message<'envoy.config.route.v3.RouteAction'>, typeof field> {
+  return ms === 0 ? {} : { [field]: seconds(ms < 0 ? 0 : Math.min(Math.ceil(ms), MAX_TIMEOUT_MS)) }
+}
+
 /** Whether connections speak HTTP/2, so that both sides have to know it from the beginning. */
 export const speaksHttp2 = (protocol: string): boolean => protocol === 'http2' || protocol === 'grpc'
 
