@@ -13,6 +13,7 @@ import type {
   NodeService,
   ServiceConfigResponse,
   ServiceDefaults,
+  ServiceResolver,
 } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { destinationSni, serviceSni } from '../names.ts'
@@ -21,9 +22,12 @@ import { accessLogsOf, tlsDemands, unsupportedExtensions } from './build-sidecar
 import type { ExitRuleset, ExitService, ExitTarget } from './edge-ruleset.ts'
 import { instanceEndpoints } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
+import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
 import type { RulesetLeaf } from './ruleset.ts'
 import { numberOf } from './upstreams.ts'
+
+const NS_PER_MS = 1e6
 
 /** What one service behind a gateway is built from. */
 export interface ExitServiceInputs {
@@ -37,13 +41,14 @@ export interface ExitServiceInputs {
   readonly defaultAllow: boolean
   /** The addresses that a config entry says the service has, where one does. */
   readonly destination: ServiceDefaults['Destination']
+  readonly resolver: ServiceResolver | undefined
   /** All instances under the name of no subset, and those of each subset. */
   readonly instances: readonly { subset: string; onlyPassing: boolean; nodes: readonly CheckServiceNode[] }[]
 }
 
 /** Builds what a gateway knows of one service, frozen. */
 export function buildExitService(inputs: ExitServiceInputs): ExitService {
-  const { link, trustDomain, intentions, destination } = inputs
+  const { link, trustDomain, intentions, destination, resolver } = inputs
   return frozen({
     Name: link.Service.Name,
     Leaf: inputs.leaf,
@@ -58,6 +63,9 @@ export function buildExitService(inputs: ExitServiceInputs): ExitService {
     SNI: link.SNI,
     // Callers know the addresses of a destination, and say which of its hosts they mean.
     RewritesHost: link.AutoHostRewrite && !destination,
+    RequestTimeoutMs: Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS,
+    ConnectTimeoutMs: Math.max(0, Math.ceil(Number(resolver?.ConnectTimeout ?? 0) / NS_PER_MS)),
+    LoadBalancer: resolver?.LoadBalancer ?? null,
   })
 }
 
@@ -108,6 +116,7 @@ export function buildExitRuleset(inputs: ExitInputs): ExitRuleset {
     ConnectTimeoutMs: numberOf(config, 'connect_timeout_ms'),
     Roots: roots,
     TLS: { Incoming: tlsDemands(inputs.mesh, 'Incoming'), Outgoing: tlsDemands(inputs.mesh, 'Outgoing') },
+    HTTP: inboundHttpOf(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),
     Config,
     Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],

@@ -13,7 +13,6 @@ import {
   type MsgpackValue,
   type Node,
   type NodeService,
-  RequestNormalization,
   type ServiceConfigResponse,
 } from '#codec'
 import { frozen } from '../entries/frozen.ts'
@@ -25,6 +24,7 @@ import { plainObject } from '../plain.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { collectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
+import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
 import type {
   LocalApp,
@@ -188,8 +188,7 @@ function publicListener(inputs: SidecarInputs, config: Config): PublicListener {
     DefaultAllow: inputs.defaultAllow,
     Rules: intentionRules(inputs.trustDomain, inputs.intentions),
     JwtProviders: inputs.jwtProviders ?? [],
-    HidesCaller: inputs.mesh?.HTTP?.SanitizeXForwardedClientCert ?? false,
-    Normalization: inputs.mesh?.HTTP?.Incoming?.RequestNormalization ?? RequestNormalization.of(),
+    ...inboundHttpOf(inputs.mesh),
   }
 }
 
@@ -210,8 +209,8 @@ function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
     Port: sidecar.LocalServicePort,
     SocketPath: sidecar.LocalServiceSocketPath,
     ConnectTimeoutMs: numberOf(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
-    RequestTimeoutMs: numberOf(config, 'local_request_timeout_ms'),
-    IdleTimeoutMs: numberOf(config, 'local_idle_timeout_ms'),
+    RequestTimeoutMs: Math.max(0, numberOf(config, 'local_request_timeout_ms')),
+    IdleTimeoutMs: Math.max(0, numberOf(config, 'local_idle_timeout_ms')),
   }
 }
 

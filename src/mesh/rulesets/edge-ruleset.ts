@@ -4,7 +4,8 @@
  *
  * Certificates are parts of these values, so they are as secret as those.
  */
-import type { HeaderModifiers, JwtProvider } from '#codec'
+import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
+import type { InboundHttp } from './inbound-http.ts'
 import type {
   GatewayBind,
   IntentionRule,
@@ -31,6 +32,7 @@ export interface EntranceRuleset {
   readonly Roots: readonly string[]
   /** How the mesh's TLS is spoken with callers, and with upstreams. */
   readonly TLS: SidecarRuleset['TLS']
+  readonly HTTP: InboundHttp
   readonly AccessLogs: SidecarRuleset['AccessLogs']
   /** Extensions of Envoy, in the order in which they are applied. */
   readonly Extensions: readonly RulesetExtension[]
@@ -97,6 +99,7 @@ export interface ExitRuleset {
   readonly ConnectTimeoutMs: number
   readonly Roots: readonly string[]
   readonly TLS: SidecarRuleset['TLS']
+  readonly HTTP: InboundHttp
   readonly AccessLogs: SidecarRuleset['AccessLogs']
   readonly Config: Readonly<Record<string, unknown>>
   readonly Unsupported: readonly string[]
@@ -124,6 +127,10 @@ export interface ExitService {
   readonly SNI: string
   /** Whether requests name the host that they go to, instead of the one that the caller wrote. */
   readonly RewritesHost: boolean
+  /** From the service's resolver, for all targets. A timeout is 0 where it is not set, and negative where it is turned off. */
+  readonly RequestTimeoutMs: number
+  readonly ConnectTimeoutMs: number
+  readonly LoadBalancer: LoadBalancer | null
 }
 
 /** What is asked for by one name. */

@@ -8,6 +8,7 @@ import { plainObject } from '../plain.ts'
 import { accessLogsOf, extensionsOf, tlsDemands, unsupportedExtensions } from './build-sidecar.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import type { EntranceCertificate, EntranceHost, EntranceListener, EntranceRuleset } from './edge-ruleset.ts'
+import { inboundHttpOf } from './inbound-http.ts'
 import type { RulesetLeaf, RulesetUpstream } from './ruleset.ts'
 import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
 
@@ -49,6 +50,7 @@ export function buildEntranceRuleset(inputs: EntranceInputs): EntranceRuleset {
     Leaf: leaf,
     Roots: roots,
     TLS: { Incoming: tlsDemands(inputs.mesh, 'Incoming'), Outgoing: tlsDemands(inputs.mesh, 'Outgoing') },
+    HTTP: inboundHttpOf(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),
     Extensions: hasExtensions ? extensionsOf(inputs, (each) => isForProxies(each, kind)) : [],
     Config: plainObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),

@@ -15,8 +15,16 @@ const UNUSUAL = `${ANY}[^\\w./-]${ANY}`
 /** Fits no certificate: an identity is a URI. */
 const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
-/** Whom TLS lets in; undefined for everybody. */
-export function callerNames(said: CallersSaid, trustDomain: string): SubjectNames | undefined {
+/**
+ * Every service of the trust domain. The same CA signs for agents, servers and mesh gateways, which no intention is about: without this
+ * check they would pass wherever RBAC lists only the callers to deny.
+ */
+export const anyService = (trustDomain: string): SubjectNames => [
+  { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },
+]
+
+/** The callers that the TLS handshake admits. */
+export function callerNames(said: CallersSaid, trustDomain: string): SubjectNames {
   const callers = new ToldCallers(said)
   /** Datacenters whose callers have the same rights, by an expression for those who may call. */
   const datacenters = new Map<string, string[]>()
@@ -24,7 +32,7 @@ export function callerNames(said: CallersSaid, trustDomain: string): SubjectName
     const services = servicesIn(callers, datacenter)
     datacenters.set(services, [...(datacenters.get(services) ?? []), datacenter])
   }
-  if (datacenters.size === 1 && datacenters.has(ANY)) return undefined
+  if (datacenters.size === 1 && datacenters.has(ANY)) return anyService(trustDomain)
   const expressions = [...datacenters].flatMap(([services, alike]) => {
     if (services === '') return []
     const others = [...callers.datacenters].filter((each) => !alike.includes(each))

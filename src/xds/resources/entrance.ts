@@ -12,7 +12,7 @@ import {
 } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { entranceCertificates, entranceTls } from './entrance-tls.ts'
-import { httpManager } from './http-manager.ts'
+import { inboundManager, type MeshHttp } from './inbound-http.ts'
 import type { Filter, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { upstreamFilter } from './outbound.ts'
 import { headerChanges, routesOf } from './routes.ts'
@@ -27,7 +27,7 @@ export function entranceResources(ruleset: EntranceRuleset): ProxyResources {
     clusters: upstreamClusters(ruleset),
     endpoints: upstreamEndpoints(ruleset),
     listeners: ruleset.Listeners.flatMap((listener) => {
-      const filter = filterOf(listener, upstreams)
+      const filter = filterOf(listener, upstreams, ruleset.HTTP)
       return filter ? [entranceListener(ruleset, listener, filter)] : []
     }),
     routes: ruleset.Listeners.filter(({ Protocol }) => seesRequests(Protocol)).map((listener) =>
@@ -48,13 +48,14 @@ function entranceListener(ruleset: EntranceRuleset, listener: EntranceListener, 
 
 type Upstreams = ReadonlyMap<string, RulesetUpstream>
 
-function filterOf({ Port, Protocol, Hosts }: EntranceListener, upstreams: Upstreams): Filter | undefined {
+function filterOf(
+  { Port, Protocol, Hosts }: EntranceListener,
+  upstreams: Upstreams,
+  mesh: MeshHttp,
+): Filter | undefined {
   if (seesRequests(Protocol)) {
-    return httpManager({
-      ...{ statPrefix: `ingress_upstream_${Port}`, protocol: Protocol, routes: String(Port) },
-      // What routes say about paths holds for every way of writing them.
-      more: { normalize_path: true },
-    })
+    const handling = { statPrefix: `ingress_upstream_${Port}`, protocol: Protocol, routes: String(Port) }
+    return inboundManager({ ...handling, mesh, access: undefined, forwardsCaller: false })
   }
   const upstream = upstreams.get(Hosts[0]?.Upstream ?? '')
   return upstream && upstreamFilter({ ...upstream, Protocol })

@@ -8,13 +8,14 @@
 import { isIP } from 'node:net'
 import { type ExitRuleset, type ExitService, type ExitTarget, seesRequests } from '#mesh'
 import { typed } from '../messages.ts'
-import { callerNames } from './caller-names.ts'
+import { anyService, callerNames } from './caller-names.ts'
 import { assignments, discoveryOf, lookedUp, nameMeaning } from './discovery.ts'
 import { exitSecrets, exitTls } from './exit-tls.ts'
-import { httpManager, oneRoute, tcpProxyToAny } from './http-manager.ts'
+import { oneRoute, tcpProxyToAny } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
-import { networkAccess, requestAccess } from './intentions.ts'
-import { keyClusters, tokenFilter } from './json-web-tokens.ts'
+import { inboundManager } from './inbound-http.ts'
+import { networkAccess } from './intentions.ts'
+import { keyClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { passingListener } from './mesh-gateway.ts'
 import { downstreamTls, secretsOf } from './tls.ts'
@@ -56,33 +57,20 @@ const REFUSAL: FilterChain = {
 }
 
 function chainOf(ruleset: ExitRuleset, service: ExitService, { SNI }: ExitTarget): FilterChain {
-  const { Datacenter, TLS, TrustDomain } = ruleset
-  const callers = seesRequests(service.Protocol) ? undefined : callerNames(service, TrustDomain)
+  const { TLS, TrustDomain } = ruleset
+  const callers = seesRequests(service.Protocol) ? anyService(TrustDomain) : callerNames(service, TrustDomain)
   return {
     filter_chain_match: { server_names: [SNI.toLowerCase()] },
-    filters: filtersOf(service, SNI, `upstream.${service.Name}.default.default.${Datacenter}`),
+    filters: filtersOf(ruleset, service, SNI),
     transport_socket: downstreamTls(service.Name, [], TLS.Incoming, callers),
   }
 }
 
-function filtersOf(service: ExitService, cluster: string, statPrefix: string): Filter[] {
-  if (!seesRequests(service.Protocol)) return [networkAccess(service), tcpProxyToAny(statPrefix, { cluster })]
-  return [
-    httpManager({
-      ...{
-        statPrefix,
-        protocol: service.Protocol,
-        routes: cluster,
-        filters: [...tokenFilter(service), requestAccess(service)],
-      },
-      more: {
-        // What intentions say about paths holds for every way of writing them.
-        normalize_path: true,
-        forward_client_cert_details: 'APPEND_FORWARD',
-        set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
-      },
-    }),
-  ]
+function filtersOf({ Datacenter, HTTP }: ExitRuleset, service: ExitService, cluster: string): Filter[] {
+  const { Name, Protocol: protocol } = service
+  const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
+  if (!seesRequests(protocol)) return [networkAccess(service), tcpProxyToAny(statPrefix, { cluster })]
+  return [inboundManager({ statPrefix, protocol, routes: cluster, mesh: HTTP, access: service, forwardsCaller: true })]
 }
 
 const routesTo = (cluster: string, rewritesHost: boolean): RouteConfiguration => ({
@@ -96,7 +84,7 @@ function clusterOf(ruleset: ExitRuleset, service: ExitService, target: ExitTarge
   return {
     name,
     ...(IsAddress ? atAddress(target, meaning) : discoveryOf(name, Endpoints, meaning)),
-    connect_timeout: seconds(ruleset.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+    connect_timeout: seconds(ruleset.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     outlier_detection: {},
     ...(service.CAFile === '' ? {} : { transport_socket: exitTls(service) }),
     ...http2Options(service.Protocol),

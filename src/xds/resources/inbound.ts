@@ -9,11 +9,12 @@ import {
   type SidecarRuleset,
   seesRequests,
 } from '#mesh'
-import { type Message, typed } from '../messages.ts'
-import { callerNames } from './caller-names.ts'
+import { typed } from '../messages.ts'
+import { anyService, callerNames } from './caller-names.ts'
 import { httpManager, oneRoute, tcpProxy } from './http-manager.ts'
-import { networkAccess, requestAccess } from './intentions.ts'
-import { keyClusters, tokenFilter } from './json-web-tokens.ts'
+import { inboundManager } from './inbound-http.ts'
+import { networkAccess } from './intentions.ts'
+import { keyClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, TransportSocket } from './kinds.ts'
 import { limited, rateLimitFilter } from './rate-limits.ts'
 import { downstreamTls } from './tls.ts'
@@ -49,7 +50,7 @@ export function publicListener(ruleset: SidecarRuleset): Listener {
 /** What happens with calls of the service as a whole. */
 function wholeChain(ruleset: SidecarRuleset): FilterChain {
   const { Public, Service, TLS, Config, TrustDomain } = ruleset
-  const callers = seesRequests(Public.Protocol) ? undefined : callerNames(Public, TrustDomain)
+  const callers = seesRequests(Public.Protocol) ? anyService(TrustDomain) : callerNames(Public, TrustDomain)
   return {
     filters: publicFilters(Public, Config, { namesCaller: isCallerRead(ruleset) }),
     transport_socket: downstreamTls(Service, protocolsOf(Public), TLS.Incoming, callers),
@@ -124,53 +125,29 @@ function publicFilters(
           },
         ]
   if (!seesRequests(Protocol)) return [...limit, networkAccess(listener), tcpProxy(PUBLIC, { cluster })]
-  const showsCaller = Protocol !== 'grpc' && !listener.HidesCaller
-  // Somebody who says 0 wants no limit, which Envoy has where nothing is said.
+  const forwardsCaller = Protocol !== 'grpc'
+  // A timeout that is configured as 0 is off; one that is not configured is Envoy's default.
   const isTimed = LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
-  const manager = httpManager({
+  const isIdleTimed = LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
+  const manager = inboundManager({
     statPrefix: PUBLIC,
     protocol: Protocol,
     routes: limited(
       oneRoute(PUBLIC, PUBLIC, LOCAL_APP, {
         ...(isTimed ? { timeout: seconds(LocalApp.RequestTimeoutMs) } : {}),
-        ...(LocalApp.IdleTimeoutMs > 0 ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
+        ...(isIdleTimed ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
       }),
       RateLimits,
     ),
+    mesh: listener,
+    access: listener,
+    forwardsCaller,
     filters: [
-      ...tokenFilter(listener),
-      requestAccess(listener),
       ...rateLimitFilter(RateLimits),
-      ...(showsCaller && namesCaller ? [callerToMetadata()] : []),
+      ...(forwardsCaller && !listener.HidesCaller && namesCaller ? [callerToMetadata()] : []),
     ],
-    more: {
-      ...normalization(listener.Normalization),
-      ...(showsCaller
-        ? {
-            forward_client_cert_details: 'APPEND_FORWARD',
-            set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
-          }
-        : {}),
-    },
   })
   return [...limit, manager]
-}
-
-type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
-
-const SLASHES = ['KEEP_UNCHANGED', 'REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'] as const
-const UNDERSCORES = ['ALLOW', 'REJECT_REQUEST', 'DROP_HEADER'] as const
-
-/** What intentions say about paths holds for every way of writing them. */
-export function normalization(said: PublicListener['Normalization']): Manager {
-  const slashes = SLASHES.find((action) => action === said.PathWithEscapedSlashesAction)
-  const underscores = UNDERSCORES.find((action) => action === said.HeadersWithUnderscoresAction)
-  return {
-    normalize_path: !said.InsecureDisablePathNormalization,
-    ...(said.MergeSlashes ? { merge_slashes: true } : {}),
-    ...(slashes ? { path_with_escaped_slashes_action: slashes } : {}),
-    ...(underscores ? { common_http_protocol_options: { headers_with_underscores_action: underscores } } : {}),
-  }
 }
 
 const callerToMetadata = (): HttpFilter => ({

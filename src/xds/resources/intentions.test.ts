@@ -94,7 +94,7 @@ test('whatever intentions there are, Envoy lets those requests pass that the bui
       const whole = passes(rulesOf(networkAccess(tcp.Public)), { caller: caller })
       assert.equal(whole, authorizeConnection(tcp, caller).allowed, about)
       // Names with unusual letters may be judged later.
-      const isLetIn = names?.some(({ matcher }) => fits(matcher ?? {}, caller)) ?? true
+      const isLetIn = names.some(({ matcher }) => fits(matcher ?? {}, caller))
       assert.equal(isLetIn, whole || (isLetIn && caller.includes('%')), `TLS with ${about}`)
       for (const path of PATHS) {
         for (const method of METHODS) {

@@ -7,10 +7,10 @@
 import { messageOf } from '#base'
 import { type PublicListener, type SidecarRuleset, seesRequests } from '#mesh'
 import type { MessageName } from '../messages.ts'
-import { callerNames } from './caller-names.ts'
-import { closedPorts, LOCAL_APP, normalization, protocolsOf } from './inbound.ts'
-import { networkAccess, requestAccess } from './intentions.ts'
-import { tokenFilter } from './json-web-tokens.ts'
+import { anyService, callerNames } from './caller-names.ts'
+import { closedPorts, LOCAL_APP, protocolsOf } from './inbound.ts'
+import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
+import { networkAccess } from './intentions.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
 import { type Manager, managerOf, withChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
@@ -94,20 +94,18 @@ const inMesh = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
   ...own,
 })
 
-/** The name of what decides about requests, which nothing in an own listener may turn off for a route. */
-const ACCESS = 'connect_authz'
-
 /** @throws Error for a listener at which intentions would not count */
 function guarded(own: Listener, ruleset: SidecarRuleset): Listener {
   const { Public, Service, TLS, TrustDomain } = ruleset
-  if (hasKey(own, ACCESS)) throw new Error(`"${ACCESS}" is the name of what intentions are made into`)
+  const reserved = RESERVED_FILTERS.find((name) => hasKey(own, name))
+  if (reserved) throw new Error(`"${reserved}" is the name of what intentions are made into`)
   if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
     throw new Error('the mesh calls by TCP, and intentions say nothing of UDP')
   }
   const judged = withChains(own, (chain) => {
     const filters = chain.filters ?? []
     const areJudged = seesRequests(Public.Protocol) && filters.some((filter) => managerOf(filter))
-    const callers = areJudged ? undefined : callerNames(Public, TrustDomain)
+    const callers = areJudged ? anyService(TrustDomain) : callerNames(Public, TrustDomain)
     return {
       ...chain,
       transport_socket: downstreamTls(Service, protocolsOf(Public), TLS.Incoming, callers),
@@ -135,21 +133,7 @@ function judging(manager: Manager, listener: PublicListener): Manager {
   if (manager.rds || manager.scoped_routes) {
     throw new Error('routes have to stand in the listener: those from elsewhere could turn intentions off')
   }
-  const access = [...tokenFilter(listener), { ...requestAccess(listener), name: ACCESS }]
-  const { common_http_protocol_options: headers, ...normalized } = normalization(listener.Normalization)
-  const { common_http_protocol_options: options, upgrade_configs: upgrades } = manager
-  return {
-    ...normalized,
-    ...(headers ? { common_http_protocol_options: { ...options, ...headers } } : {}),
-    http_filters: [...access, ...(manager.http_filters ?? [])],
-    ...(upgrades
-      ? {
-          upgrade_configs: upgrades.map((upgrade) =>
-            upgrade.filters?.length ? { ...upgrade, filters: [...access, ...upgrade.filters] } : upgrade,
-          ),
-        }
-      : {}),
-  }
+  return inboundOverrides(manager, listener)
 }
 
 function hasKey(value: unknown, key: string): boolean {

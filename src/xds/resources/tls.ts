@@ -62,28 +62,23 @@ export type SubjectNames = NonNullable<
 /**
  * Takes calls of the mesh for a service.
  *
- * @param callers - who is not refused at once; where nothing is said, intentions are looked at later
+ * @param callers - the identities that the handshake admits
  */
 export function downstreamTls(
   service: string,
   protocols: readonly string[],
-  demands?: TlsDemands,
-  callers?: SubjectNames,
+  demands: TlsDemands | undefined,
+  callers: SubjectNames,
 ): TransportSocket {
-  const roots = { validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS } }
   return {
     name: 'tls',
     typed_config: typed('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
       common_tls_context: {
         ...ownLeaf(service, demands),
-        ...(callers
-          ? {
-              combined_validation_context: {
-                default_validation_context: { match_typed_subject_alt_names: callers },
-                ...roots,
-              },
-            }
-          : roots),
+        combined_validation_context: {
+          default_validation_context: { match_typed_subject_alt_names: callers },
+          validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS },
+        },
         ...(protocols.length === 0 ? {} : { alpn_protocols: protocols }),
       },
       require_client_certificate: true,

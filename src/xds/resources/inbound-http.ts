@@ -1,0 +1,83 @@
+/**
+ * The HTTP connection manager of every inbound listener: sidecars, and terminating, ingress and API gateways.
+ *
+ * Request normalisation, XFCC handling and intentions are applied here and nowhere else, so no listener can miss one of them.
+ */
+import type { PublicListener } from '#mesh'
+import { type HttpHandling, httpManager } from './http-manager.ts'
+import { type Access, requestAccess } from './intentions.ts'
+import { tokenFilter } from './json-web-tokens.ts'
+import type { Filter, HttpFilter } from './kinds.ts'
+import type { Manager } from './listener-settings.ts'
+
+/** The HTTP settings of the `mesh` config entry. */
+export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
+
+/** One inbound HTTP listener or filter chain. Its `filters` run after intentions. */
+export interface InboundHandling extends Omit<HttpHandling, 'more'> {
+  readonly mesh: MeshHttp
+  /** The intentions of the called service; undefined where clients are outside the mesh. */
+  readonly access: Access | undefined
+  /** Whether the client's certificate is appended to `x-forwarded-client-cert`, unless `mesh` sanitises it. Otherwise Envoy removes the header. */
+  readonly forwardsCaller: boolean
+}
+
+export function inboundManager({ mesh, access, forwardsCaller, filters = [], ...handling }: InboundHandling): Filter {
+  return httpManager({
+    ...handling,
+    filters: [...(access ? accessFilters(access) : []), ...filters],
+    more: { ...normalization(mesh.Normalization), ...(forwardsCaller && !mesh.HidesCaller ? APPEND_CALLER : {}) },
+  })
+}
+
+/** The RBAC filter's name in an escape-hatch listener. */
+const OWN_RBAC = 'connect_authz'
+/** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
+export const RESERVED_FILTERS: readonly string[] = [OWN_RBAC]
+
+/**
+ * Applies intentions and `mesh` to the connection manager of an escape-hatch listener, including upgrades with filters of their own.
+ *
+ * @returns the fields to override
+ */
+export function inboundOverrides(manager: Manager, listener: Access & MeshHttp): Manager {
+  const access = accessFilters(listener, OWN_RBAC)
+  const { common_http_protocol_options: headers, ...normalized } = normalization(listener.Normalization)
+  const { common_http_protocol_options: options, upgrade_configs: upgrades } = manager
+  return {
+    ...normalized,
+    ...(headers ? { common_http_protocol_options: { ...options, ...headers } } : {}),
+    ...(listener.HidesCaller ? { forward_client_cert_details: 'SANITIZE' } : {}),
+    http_filters: [...access, ...(manager.http_filters ?? [])],
+    ...(upgrades
+      ? {
+          upgrade_configs: upgrades.map((upgrade) =>
+            upgrade.filters?.length ? { ...upgrade, filters: [...access, ...upgrade.filters] } : upgrade,
+          ),
+        }
+      : {}),
+  }
+}
+
+function accessFilters(access: Access, rbacName?: string): HttpFilter[] {
+  return [...tokenFilter(access), { ...requestAccess(access), ...(rbacName ? { name: rbacName } : {}) }]
+}
+
+const APPEND_CALLER: Manager = {
+  forward_client_cert_details: 'APPEND_FORWARD',
+  set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
+}
+
+const SLASHES = ['KEEP_UNCHANGED', 'REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'] as const
+const UNDERSCORES = ['ALLOW', 'REJECT_REQUEST', 'DROP_HEADER'] as const
+
+function normalization(settings: MeshHttp['Normalization']): Manager {
+  const slashes = SLASHES.find((action) => action === settings.PathWithEscapedSlashesAction)
+  const underscores = UNDERSCORES.find((action) => action === settings.HeadersWithUnderscoresAction)
+  return {
+    normalize_path: !settings.InsecureDisablePathNormalization,
+    ...(settings.MergeSlashes ? { merge_slashes: true } : {}),
+    ...(slashes ? { path_with_escaped_slashes_action: slashes } : {}),
+    ...(underscores ? { common_http_protocol_options: { headers_with_underscores_action: underscores } } : {}),
+  }
+}
