@@ -97,6 +97,20 @@ for (const [what, size, binary] of [
   })
 }
 
+for (const [what, binary] of [['the newest etcd', undefined], ...Object.entries(oldEtcd())] as const) {
+  test(`a file that is mostly history shrinks although no client writes: ${what}`, async (t) => {
+    const cluster = await start(t, 1, binary)
+    const { leader } = await leaderOf(cluster)
+    const fileBytes = async () => Number((await statusOf(leader)).dbSize)
+    const value = Buffer.alloc(VALUE_BYTES).toString('base64')
+    for (let at = 0; at < (LARGE_SHARE * QUOTA_BYTES) / VALUE_BYTES; at++)
+      await ask(leader, 'kv/put', { key: 'aw==', value })
+    await eventually('the writes are in the file', async () => (await fileBytes()) >= LARGE_SHARE * QUOTA_BYTES)
+    await lookAfter(t, cluster)
+    await eventually('the file has shrunk', async () => (await fileBytes()) < QUOTA_BYTES / 4)
+  })
+}
+
 test('no second member gives back its space while another one is down', async (t) => {
   const cluster = await start(t, 3)
   const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1')

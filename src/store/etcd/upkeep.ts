@@ -13,7 +13,7 @@ import { type Logger, messageOf, sleep, type Timer } from '#base'
 import { ETCD_ALARM_ACTION, ETCD_NO_SPACE, type EtcdStatus } from '#codec'
 import { EtcdClient, type EtcdClientOptions, isCompacted } from './client.ts'
 import { MEMBER_QUOTA_BYTES } from './member-arguments.ts'
-import { alarm, compact, defragment, type EtcdMethod, moveLeader, status } from './methods.ts'
+import { alarm, compact, defragment, type EtcdMethod, leaseGrant, moveLeader, status } from './methods.ts'
 
 const LOOK_MS = 30_000
 const CALL_MS = 5_000
@@ -33,6 +33,7 @@ const HISTORY_LOOKS = 6
 /** How long a start waits for others to make room. */
 const START_MS = 60_000
 const START_LOOK_MS = 500
+const REFRESH_LEASE_SECONDS = 2
 const MIB = 1024 * 1024
 
 export interface EtcdUpkeepOptions extends Omit<EtcdClientOptions, 'endpoints'> {
@@ -159,8 +160,23 @@ export class EtcdUpkeep {
     } catch (error) {
       // It was removed before.
       if (!isCompacted(error)) throw error
+      return revision
     }
+    if (!isFull) await this.#refreshSizes()
     return revision
+  }
+
+  /**
+   * etcd 3.4 counts compacted pages as in use until a later commit, which never comes while no client writes. An unused lease causes
+   * two commits, when it is granted and when it expires, and changes no key and no revision.
+   */
+  async #refreshSizes(): Promise<void> {
+    try {
+      await this.#ask(this.#options.endpoints(), leaseGrant, { ttlSeconds: REFRESH_LEASE_SECONDS })
+    } catch (error) {
+      // A member at its quota rejects the lease and raises the alarm, which the next run handles.
+      this.#options.log.debug('failed to refresh the size of etcd after a compaction', { error: messageOf(error) })
+    }
   }
 
   /** Those that answer, the leader last. */
