@@ -94,7 +94,11 @@ export async function kubernetesLogin(
     'annotations',
     SERVICE_NAME_ANNOTATION,
   ])
-  const serviceName = annotation === '' ? name : annotation
+  return serviceAccountIdentity(namespace, annotation === '' ? name : annotation, uid)
+}
+
+/** The identity of a service account. @param serviceName - its name, or the one that its annotation gives */
+export function serviceAccountIdentity(namespace: string, serviceName: string, uid: string): LoginIdentity {
   return {
     selectable: { serviceaccount: { namespace, name: serviceName, uid } },
     variables: new Map([

@@ -161,6 +161,29 @@ export const kubernetesError = errorTable({
       `The servers refuse instance "${id}" of a pod: ${reason}`,
     hint: () => 'mend the annotations of the pod that the reason names',
   },
+  POD_NAMESPACE_DENIED: {
+    status: 403,
+    message: ({ namespace }: { namespace: string }) =>
+      `The pod is not registered: namespace "${namespace}" is excluded from the mesh`,
+    hint: () => 'see connectInject.k8sAllowNamespaces and connectInject.k8sDenyNamespaces',
+  },
+  POD_SERVICE_DENIED: {
+    status: 403,
+    message: ({ reason }: { reason: string }) => `The pod is not registered: ${reason}`,
+    hint: () =>
+      'change the name of its service, or with ACLs run it as a ServiceAccount of that name which connectInject.aclBindingRuleSelector selects',
+  },
+  ACL_NAME_TAKEN: {
+    status: 409,
+    message: ({ kind, names }: { kind: string; names: readonly string[] }) =>
+      `Cannot create an ACL ${kind}: "${names.join('" and "')}" exist, and the controller did not create them`,
+    hint: () => 'rename or delete one of them',
+  },
+  SECRET_NOT_OWNED: {
+    status: 409,
+    message: ({ secret }: { secret: string }) => `Cannot update Secret "${secret}": the controller did not create it`,
+    hint: () => 'delete the Secret, or hand it over with the label managed-by=consul-k8s',
+  },
   POD_UNKNOWN: {
     status: 404,
     message: ({ pod }: { pod: string }) => `Pod "${pod}" is not there, or not in the mesh`,

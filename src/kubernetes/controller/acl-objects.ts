@@ -2,20 +2,26 @@
  * The objects of access control that a datacenter in Kubernetes has: policies, roles, auth methods and binding rules. Pure.
  *
  * Names are those of Consul's chart, so that scripts and people find them; in a secondary, the names of what is kept in the
- * primary end with the datacenter's name.
+ * primary end with the datacenter's name. The description marks an object as the controller's: users choose the names of Gateways, so a
+ * name alone proves nothing.
  */
+import { SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
 import { type ControllerSettings, type EdgeGateway, isSecondary } from './settings.ts'
 
-export interface PolicyObject {
+/** A policy or a role. */
+export interface NamedObject {
   readonly Name: string
   readonly Description: string
+  /** The description that earlier releases wrote. Consul's chart writes it too, so it counts only together with the same content. */
+  readonly earlierDescription?: string
+}
+
+export interface PolicyObject extends NamedObject {
   readonly Rules: string
 }
 
-export interface RoleObject {
-  readonly Name: string
-  readonly Description: string
+export interface RoleObject extends NamedObject {
   /** Names of policies. */
   readonly Policies: readonly string[]
 }
@@ -59,6 +65,7 @@ export interface DesiredAcl {
 
 export const COMPONENT_METHOD = 'consul-k8s-component-auth-method'
 export const APPLICATION_METHOD = 'consul-k8s-auth-method'
+const RULE_DESCRIPTION = 'Binding Rule for '
 const LOCAL_API = 'https://kubernetes.default.svc'
 
 /** Gateways read nodes and services, and report their traffic; the controller registers them. */
@@ -70,7 +77,7 @@ event "mesh-gateway-traffic" { policy = "write" }`
  * An ingress or terminating gateway is a service itself, and looks up others. Calls for the services that a terminating one leads to
  * end there, so that it needs their certificates.
  */
-function edgeGatewayRules({ name }: EdgeGateway, linked: readonly string[]): string {
+function edgeGatewayRules(name: string, linked: readonly string[]): string {
   const own = [name, ...linked].map((service) => `service ${JSON.stringify(service)} { policy = "write" }`)
   return [...own, 'node_prefix "" { policy = "read" }', 'service_prefix "" { policy = "read" }'].join('\n')
 }
@@ -81,6 +88,9 @@ mesh = "write"
 agent_prefix "" { policy = "read" }
 node_prefix "" { policy = "write" }
 service_prefix "" { policy = "write" intentions = "write" }`
+
+/** The rules of the components whose tokens are valid in all datacenters. */
+const EVERYWHERE = { controller: CONTROLLER_RULES, 'mesh-gateway': GATEWAY_RULES }
 
 const ANONYMOUS_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }`
@@ -105,64 +115,95 @@ export function globalMethod(settings: ControllerSettings): string {
   return isSecondary(settings) ? `${COMPONENT_METHOD}-${settings.datacenter}` : COMPONENT_METHOD
 }
 
-/** @param linked - the services that terminating gateways lead to now */
-export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
-  const { name, namespace, datacenter, acls, federation, gateways } = settings
-  const secondary = isSecondary(settings)
-  const suffix = secondary ? `-${datacenter}` : ''
-  const everywhere = [
-    { component: 'controller', rules: CONTROLLER_RULES },
-    { component: 'mesh-gateway', rules: GATEWAY_RULES },
-  ]
+/** The objects with which one component logs in. */
+export interface ComponentAcl {
+  readonly policy: PolicyObject
+  readonly role: RoleObject
+  readonly rule: BindingRuleObject
+}
+
+function componentAcl(settings: ControllerSettings, component: string, Rules: string): ComponentAcl {
+  const { name, namespace, datacenter } = settings
+  const suffix = isSecondary(settings) ? `-${datacenter}` : ''
+  const account = `${name}-${component}`
+  const policy = `${component}-policy${suffix}`
+  const role = `${account}-acl-role${suffix}`
+  return {
+    policy: { Name: policy, Description: `${policy} Token Policy`, Rules },
+    role: { Name: role, Description: `ACL Role for ${account}`, Policies: [policy] },
+    rule: {
+      AuthMethod: COMPONENT_METHOD,
+      Description: `${RULE_DESCRIPTION}${account}`,
+      // Whoever may make ServiceAccounts in another namespace must not become a component.
+      Selector: `serviceaccount.name=="${account}" and serviceaccount.namespace=="${namespace}"`,
+      BindType: 'role',
+      BindName: role,
+    },
+  }
+}
+
+/** The objects of an ingress, terminating or API gateway. @param linked - the services behind a terminating gateway */
+export function gatewayAcl(
+  settings: ControllerSettings,
+  gateway: Pick<EdgeGateway, 'kind' | 'name'>,
+  linked: readonly string[] = [],
+): ComponentAcl {
+  const acl = componentAcl(settings, gateway.name, edgeGatewayRules(gateway.name, linked))
+  if (gateway.kind !== 'api-gateway') return acl
+  const marked = <T extends NamedObject>(object: T): T => ({
+    ...object,
+    Description: `${object.Description}, managed for a Kubernetes Gateway`,
+    earlierDescription: object.Description,
+  })
+  return { ...acl, policy: marked(acl.policy), role: marked(acl.role) }
+}
+
+/** The name of the gateway for which the controller wrote a binding rule; undefined for any other rule. */
+export function gatewayOfRule(
+  settings: ControllerSettings,
+  { Description, Selector }: Pick<BindingRuleObject, 'Description' | 'Selector'>,
+): string | undefined {
+  const name = Description.slice(`${RULE_DESCRIPTION}${settings.name}-`.length)
+  const { rule } = componentAcl(settings, name, '')
+  const isOwn = rule.Description === Description && rule.Selector === Selector
+  return isOwn && !Object.hasOwn(EVERYWHERE, name) ? name : undefined
+}
+
+/** The binding rule by which pods log in as the service that their ServiceAccount names. */
+export function applicationRule({ acls, gateways }: ControllerSettings): BindingRuleObject {
   // Whoever may make a Gateway must not keep a service of its name from logging in.
   const listed = gateways.filter(({ kind }) => kind !== 'api-gateway')
-  const onlyHere = gateways.map((gateway) => ({
-    component: gateway.name,
-    rules: edgeGatewayRules(gateway, linked[gateway.name] ?? []),
-  }))
-  const components = [...everywhere, ...onlyHere]
-  const policies = components.map(({ component, rules }) => {
-    const policy = `${component}-policy${suffix}`
-    return { Name: policy, Description: `${policy} Token Policy`, Rules: rules }
-  })
-  const roles = components.map(({ component }) => ({
-    Name: `${name}-${component}-acl-role${suffix}`,
-    Description: `ACL Role for ${name}-${component}`,
-    Policies: [`${component}-policy${suffix}`],
-  }))
-  const componentRules = (method: string, of: typeof components): readonly BindingRuleObject[] =>
-    of.map(({ component }) => ({
-      AuthMethod: method,
-      Description: `Binding Rule for ${name}-${component}`,
-      // Whoever may make ServiceAccounts in another namespace must not become a component.
-      Selector: `serviceaccount.name=="${name}-${component}" and serviceaccount.namespace=="${namespace}"`,
-      BindType: 'role',
-      BindName: `${name}-${component}-acl-role${suffix}`,
-    }))
+  return {
+    AuthMethod: APPLICATION_METHOD,
+    Description: 'Kubernetes binding rule',
+    Selector: applications(acls.bindingRuleSelector, listed),
+    BindType: 'service',
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: servers fill in who logs in
+    BindName: '${serviceaccount.name}',
+  }
+}
+
+/** @param linked - the services that terminating gateways lead to now */
+export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
+  const { acls, federation, gateways } = settings
+  const secondary = isSecondary(settings)
+  const everywhere = Object.entries(EVERYWHERE).map(([component, rules]) => componentAcl(settings, component, rules))
+  const linkedTo = new Map(Object.entries(linked))
+  const components = [...everywhere, ...gateways.map((each) => gatewayAcl(settings, each, linkedTo.get(each.name)))]
   const here: AclObjects = {
     methods: [componentMethod(COMPONENT_METHOD, 'local', LOCAL_API), applicationMethod()],
-    rules: [
-      ...componentRules(COMPONENT_METHOD, components),
-      {
-        AuthMethod: APPLICATION_METHOD,
-        Description: 'Kubernetes binding rule',
-        Selector: applications(acls.bindingRuleSelector, listed),
-        BindType: 'service',
-        // biome-ignore lint/suspicious/noTemplateCurlyInString: servers fill in who logs in
-        BindName: '${serviceaccount.name}',
-      },
-    ],
+    rules: [...components.map(({ rule }) => rule), applicationRule(settings)],
   }
   const method = globalMethod(settings)
   const needsPrimary = secondary && federation.k8sAuthMethodHost !== ''
   return {
-    policies,
-    roles,
+    policies: components.map(({ policy }) => policy),
+    roles: components.map(({ role }) => role),
     here,
     inPrimary: needsPrimary
       ? {
           methods: [componentMethod(method, 'global', federation.k8sAuthMethodHost)],
-          rules: componentRules(method, everywhere),
+          rules: everywhere.map(({ rule }) => ({ ...rule, AuthMethod: method })),
         }
       : { methods: [], rules: [] },
     anonymous: !secondary && acls.anonymousReads ? anonymousPolicy() : undefined,
@@ -176,7 +217,7 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
  * ServiceAccount chooses its name.
  */
 function applications(selector: string, gateways: readonly EdgeGateway[]): string {
-  const names = ['consul', 'mesh-gateway', ...gateways.map(({ name }) => name)]
+  const names = [...SYSTEM_SERVICES, ...gateways.map(({ name }) => name)]
   const others = names.map((name) => `serviceaccount.name != "${name}"`).join(' and ')
   return selector.trim() === '' ? others : `(${selector}) and ${others}`
 }

@@ -13,9 +13,21 @@ import {
   type Question,
   roleNamed,
 } from '#client'
-import { type ACLBindingRule, ACLToken } from '#codec'
+import { type ACLBindingRule, type ACLRole, ACLToken } from '#codec'
 import { kubernetesError } from '../errors.ts'
-import type { AclObjects, AuthMethodObject, BindingRuleObject, PolicyObject, RoleObject } from './acl-objects.ts'
+import {
+  type AclObjects,
+  type AuthMethodObject,
+  type BindingRuleObject,
+  COMPONENT_METHOD,
+  type DesiredAcl,
+  gatewayAcl,
+  gatewayOfRule,
+  type NamedObject,
+  type PolicyObject,
+  type RoleObject,
+} from './acl-objects.ts'
+import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const ANONYMOUS = '00000000-0000-0000-0000-000000000002'
 const ANONYMOUS_TOKEN: Question<ACLToken> = { path: `/v1/acl/token/${ANONYMOUS}`, kind: ACLToken }
@@ -43,22 +55,130 @@ export async function bootstrap(client: HttpClient, secretId: string, secretName
   throw kubernetesError('SERVERS_NOT_READY', { reason: text })
 }
 
-/** Makes a policy, or gives it the rules that it should have. */
-export async function keepPolicy(client: HttpClient, wanted: PolicyObject): Promise<void> {
-  const held = await find(client, policyNamed(wanted.Name))
-  if (held?.Rules === wanted.Rules) return
-  if (held === undefined) await client.expect('PUT', '/v1/acl/policy', { body: wanted })
-  else await client.expect('PUT', `/v1/acl/policy/${held.ID}`, { body: { ...wanted, ID: held.ID } })
+/** The names that a policy or role may have: the second is used while an operator's object has the first. */
+const namesFor = (name: string): readonly string[] => [name, `${name}-k8s`]
+
+/** The controller's object of these names, if there is one, and the name under which it is written. */
+interface Slot<T> {
+  readonly held: T | undefined
+  /** Undefined if others have all the names. */
+  readonly name: string | undefined
 }
 
-/** Makes a role, or gives it the policies that it should have. */
-export async function keepRole(client: HttpClient, { Policies, ...wanted }: RoleObject): Promise<void> {
-  const held = await find(client, roleNamed(wanted.Name))
-  const has = new Set((held?.Policies ?? []).map(({ Name }) => Name))
-  if (held !== undefined && has.size === Policies.length && Policies.every((name) => has.has(name))) return
-  const body = { ...wanted, Policies: Policies.map((Name) => ({ Name })) }
+async function slotOf<T extends { readonly Description: string }>(
+  client: HttpClient,
+  { Name, Description, earlierDescription }: NamedObject,
+  named: (name: string) => Question<T>,
+  hasContent: (held: T) => boolean,
+): Promise<Slot<T>> {
+  let free: string | undefined
+  for (const name of namesFor(Name)) {
+    const held = await find(client, named(name))
+    if (held === undefined) free ??= name
+    else if (held.Description === Description || (held.Description === earlierDescription && hasContent(held))) {
+      return { held, name }
+    }
+  }
+  return { held: undefined, name: free }
+}
+
+function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean {
+  const linked = new Set((Policies ?? []).map(({ Name }) => Name))
+  return linked.size === names.length && names.every((name) => linked.has(name))
+}
+
+/** Creates a policy or restores its rules. @returns its name @throws ACL_NAME_TAKEN */
+export async function keepPolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
+  const { Description, Rules } = wanted
+  const { held, name } = await slotOf(client, wanted, policyNamed, (policy) => policy.Rules === Rules)
+  if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted.Name) })
+  const body = { Name: name, Description, Rules }
+  if (held === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
+  else if (held.Rules !== Rules || held.Description !== Description) {
+    await client.expect('PUT', `/v1/acl/policy/${held.ID}`, { body: { ...body, ID: held.ID } })
+  }
+  return name
+}
+
+/** Creates a role or restores its policies. @returns its name @throws ACL_NAME_TAKEN */
+export async function keepRole(client: HttpClient, wanted: RoleObject): Promise<string> {
+  const { Description, Policies } = wanted
+  const { held, name } = await slotOf(client, wanted, roleNamed, (role) => linksExactly(role, Policies))
+  if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'role', names: namesFor(wanted.Name) })
+  const body = { Name: name, Description, Policies: Policies.map((Name) => ({ Name })) }
   if (held === undefined) await client.expect('PUT', '/v1/acl/role', { body })
-  else await client.expect('PUT', `/v1/acl/role/${held.ID}`, { body: { ...body, ID: held.ID } })
+  else if (!linksExactly(held, Policies) || held.Description !== Description) {
+    await client.expect('PUT', `/v1/acl/role/${held.ID}`, { body: { ...body, ID: held.ID } })
+  }
+  return name
+}
+
+/** The names that roles really have, by their usual names. */
+export type RoleNames = ReadonlyMap<string, string>
+
+/** Reconciles policies and the roles that link them. @throws ACL_NAME_TAKEN */
+export async function keepRoles(
+  client: HttpClient,
+  { policies, roles }: Pick<DesiredAcl, 'policies' | 'roles'>,
+): Promise<RoleNames> {
+  const policyNames = new Map<string, string>()
+  for (const policy of policies) policyNames.set(policy.Name, await keepPolicy(client, policy))
+  const roleNames = new Map<string, string>()
+  for (const role of roles) {
+    const Policies = role.Policies.flatMap((name) => policyNames.get(name) ?? [])
+    roleNames.set(role.Name, await keepRole(client, { ...role, Policies }))
+  }
+  return roleNames
+}
+
+/** The same logins, bound to the roles that the controller owns. */
+export const boundTo = (roles: RoleNames, { methods, rules }: AclObjects): AclObjects => ({
+  methods,
+  rules: rules.map((rule) => ({ ...rule, BindName: roles.get(rule.BindName) ?? rule.BindName })),
+})
+
+/**
+ * Reconciles the objects of API gateways, and deletes those of gateways that no longer exist. A failure for one does not stop the others.
+ *
+ * @param gateways - all API gateways that exist
+ * @throws the first failure
+ */
+export async function keepApiGatewayAcl(
+  client: HttpClient,
+  settings: ControllerSettings,
+  gateways: readonly EdgeGateway[],
+): Promise<void> {
+  const held = await client.get(BINDING_RULES, { query: { authmethod: COMPONENT_METHOD } })
+  const create = async (gateway: EdgeGateway) => {
+    const { policy, role, rule } = gatewayAcl(settings, gateway)
+    const BindName = await keepRole(client, { ...role, Policies: [await keepPolicy(client, policy)] })
+    await keepRule(client, { ...rule, BindName }, held, {})
+  }
+  const existing = new Set([...settings.gateways, ...gateways].map(({ name }) => name))
+  const failures: unknown[] = []
+  for (const gateway of gateways) await create(gateway).catch((error: unknown) => failures.push(error))
+  for (const rule of held) {
+    const name = gatewayOfRule(settings, rule)
+    if (name === undefined || existing.has(name)) continue
+    await deleteGatewayAcl(client, settings, name, rule).catch((error: unknown) => failures.push(error))
+  }
+  if (failures.length > 0) throw failures[0]
+}
+
+/** The binding rule goes last: after a failure, the next run finds the rest by it. */
+async function deleteGatewayAcl(
+  client: HttpClient,
+  settings: ControllerSettings,
+  name: string,
+  rule: ACLBindingRule,
+): Promise<void> {
+  const wanted = gatewayAcl(settings, { kind: 'api-gateway', name })
+  const policy = await slotOf(client, wanted.policy, policyNamed, ({ Rules }) => Rules === wanted.policy.Rules)
+  const linked = policy.held === undefined ? [] : [policy.held.Name]
+  const role = await slotOf(client, wanted.role, roleNamed, (held) => linksExactly(held, linked))
+  if (role.held !== undefined) await client.expect('DELETE', `/v1/acl/role/${role.held.ID}`)
+  if (policy.held !== undefined) await client.expect('DELETE', `/v1/acl/policy/${policy.held.ID}`)
+  await client.expect('DELETE', `/v1/acl/binding-rule/${rule.ID}`)
 }
 
 /** Makes auth methods and binding rules what they should be. @param datacenter - empty: that of the client */
@@ -114,21 +234,24 @@ async function keepRule(
 
 /** Gives everybody without a token a policy, beside those that it has. */
 export async function keepAnonymous(client: HttpClient, policy: PolicyObject): Promise<void> {
-  await keepPolicy(client, policy)
+  const name = await keepPolicy(client, policy)
   const token = await find(client, ANONYMOUS_TOKEN)
   const policies = token?.Policies ?? []
-  if (policies.some(({ Name }) => Name === policy.Name)) return
-  const Policies = [...policies.map(({ ID }) => ({ ID })), { Name: policy.Name }]
-  const body = { AccessorID: ANONYMOUS, Description: token?.Description ?? 'Anonymous Token', Policies }
+  if (policies.some(({ Name }) => Name === name)) return
+  const { Description = 'Anonymous Token', Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies } = token ?? {}
+  const body = {
+    ...{ AccessorID: ANONYMOUS, Description, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies },
+    Policies: [...policies.map(({ ID }) => ({ ID })), { Name: name }],
+  }
   await client.expect('PUT', ANONYMOUS_TOKEN.path, { body })
 }
 
 /** Makes a token with a given SecretID and one policy, unless it is there. */
 export async function keepToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
-  await keepPolicy(client, policy)
+  const Name = await keepPolicy(client, policy)
   const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
   if (known.status === 200) return
-  const body = { SecretID: secretId, Description: policy.Description, Policies: [{ Name: policy.Name }] }
+  const body = { SecretID: secretId, Description: policy.Description, Policies: [{ Name }] }
   await client.expect('PUT', '/v1/acl/token', { body })
 }
 

@@ -17,7 +17,16 @@ import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS } from '../injection/annotations.ts'
 import { CATALOG_READ_MS, PodsInCatalog } from '../injection/injector.ts'
 import { APPLICATION_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
-import { bootstrap, keepAnonymous, keepLogins, keepPolicy, keepRole, keepToken, type Reviewer } from './acl-setup.ts'
+import {
+  bootstrap,
+  boundTo,
+  keepAnonymous,
+  keepLogins,
+  keepRoles,
+  keepToken,
+  type Reviewer,
+  type RoleNames,
+} from './acl-setup.ts'
 import { AdmissionServer } from './admission-server.ts'
 import { keepServerCertificates } from './certificates.ts'
 import { keepEntries } from './config-entries.ts'
@@ -28,6 +37,7 @@ import { heldUpServers } from './held-up-servers.ts'
 import { whileLeading } from './leader.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { probeLogin, probeSecondaries } from './login-probe.ts'
+import { podReleaseOf } from './pod-release.ts'
 import { checkReceivedSecret, expectedOf } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
 import { RepeatFilter } from './repeat-filter.ts'
@@ -95,6 +105,7 @@ class Leader {
   readonly #gateways: GatewayDuties
   /** What terminating gateways have rights for. */
   #linked: LinkedServices = {}
+  #roles: RoleNames = new Map()
 
   /** @param onAccess - called when components can log in */
   constructor(
@@ -119,13 +130,13 @@ class Leader {
     this.#duties.secrets.onChange(() => material.trigger())
     if (this.#duties.names.gossipKey.secretName !== '') this.#keepGossipKey()
     if (isSecondary(settings)) this.#watchReceivedSecret()
-    const access = settings.acls.manage ? this.#manageAccess() : undefined
-    if (access === undefined) {
+    if (settings.acls.manage) this.#manageAccess()
+    else {
       this.#duties.accessHere.resolve()
       this.#duties.accessEverywhere.resolve()
     }
     if (settings.servers.updatePartition === 0) this.#replaceServers()
-    this.#gateways.start(access)
+    this.#gateways.start()
     if (settings.injection.enabled) this.#followPods()
     if (settings.customResources) this.#followCustomResources()
     await this.#duties.ended()
@@ -184,7 +195,7 @@ class Leader {
     this.#duties.secrets.onChange(() => duty.trigger())
   }
 
-  #manageAccess(): Reconciler {
+  #manageAccess(): void {
     const { settings } = this.#options
     const here = this.#duties.start('access control', 5 * MINUTE_MS, async () => {
       await this.#accessObjects()
@@ -202,23 +213,22 @@ class Leader {
     }
     const { datacenter, primaryDatacenter } = settings
     if (!isSecondary(settings)) {
-      if (!settings.federation.createSecret) return here
+      if (!settings.federation.createSecret) return
       this.#duties.start('logins of other datacenters', 30 * SECOND_MS, async () => {
         await this.#duties.accessHere.promise
         await probeSecondaries(this.#duties.management(), datacenter)
       })
-      return here
+      return
     }
     this.#duties.start(`logins in datacenter "${primaryDatacenter}"`, MINUTE_MS, async () => {
       const { inPrimary } = desiredAcl(settings)
       await this.#duties.accessHere.promise
       const client = this.#duties.management()
       const reviewer = this.#reviewer()
-      await keepLogins(client, inPrimary, reviewer, primaryDatacenter)
+      await keepLogins(client, boundTo(this.#roles, inPrimary), reviewer, primaryDatacenter)
       this.#duties.accessEverywhere.resolve()
       await probeLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
-    return here
   }
 
   async #accessObjects(): Promise<void> {
@@ -235,11 +245,10 @@ class Leader {
     const client = this.#duties.management()
     if (isSecondary(settings)) await this.#checkReplicationToken(client)
     const linked = await linkedServices(client, settings)
-    const { policies, roles, here, anonymous } = desiredAcl({ ...settings, gateways: this.#gateways.atEdge }, linked)
-    for (const policy of policies) await keepPolicy(client, policy)
+    const { here, anonymous, ...objects } = desiredAcl(settings, linked)
+    this.#roles = await keepRoles(client, objects)
     this.#linked = linked
-    for (const role of roles) await keepRole(client, role)
-    await keepLogins(client, here, this.#reviewer())
+    await keepLogins(client, boundTo(this.#roles, here), this.#reviewer())
     if (anonymous !== undefined) await keepAnonymous(client, anonymous)
     if (isSecondary(settings) || !settings.acls.createReplicationToken) return
     await keepToken(client, this.#duties.secrets.needed(names.replicationToken), REPLICATION_POLICY)
@@ -275,10 +284,16 @@ class Leader {
 
   #followPods(): void {
     const onChange = () => duty.trigger()
-    const pods = new PodsInCatalog(this.#options.settings.injection, this.#duties.dependencies, onChange)
+    const { settings } = this.#options
+    const release = podReleaseOf(settings, () => this.#duties.management())
+    const pods = new PodsInCatalog(settings.injection, this.#duties.dependencies, onChange, release)
     const duty = this.#duties.start('injected pods in the catalog', CATALOG_READ_MS, async () => {
       await this.#duties.accessHere.promise
-      await pods.keep(this.#duties.servers.as('local'))
+      try {
+        await pods.keep(this.#duties.servers.as('local'))
+      } finally {
+        if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
+      }
     })
     this.#duties.forgetTokens('injected pods', APPLICATION_METHOD, { labelSelector: INJECTED_PODS })
   }

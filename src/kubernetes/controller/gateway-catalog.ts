@@ -6,7 +6,7 @@
  */
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, instancesOf, listOf } from '#client'
-import { HealthCheck } from '#codec'
+import { HealthCheck, type ServiceNode } from '#codec'
 import { isReady, type Pod, type Service } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { serviceAddress, wanAddress } from './gateway-addresses.ts'
@@ -110,7 +110,7 @@ export async function keepGatewaysInCatalog(
   instances: readonly GatewayInstance[],
 ): Promise<void> {
   const all = await client.get(instancesOf(service.name))
-  const held = all.filter(({ ServiceMeta }) => ServiceMeta?.[MANAGED] !== undefined)
+  const held = all.filter(isManaged)
   // Who calls a service must not get to a gateway that comes later. One that is there is kept, whoever takes its name.
   const isNew = held.length === 0 && service.kind !== 'mesh-gateway'
   if (isNew && all.some(({ ServiceKind }) => ServiceKind !== service.kind)) {
@@ -135,12 +135,19 @@ export async function keepGatewaysInCatalog(
 export async function forgetOtherGateways(client: HttpClient, namesOf: () => readonly string[]): Promise<void> {
   const filter = `CheckID matches "^${READY_CHECK_ID}"`
   const checks = await client.get({ path: '/v1/health/state/any', kind: listOf(HealthCheck) }, { query: { filter } })
-  const names = namesOf()
-  for (const { Node, ServiceID, ServiceName } of checks) {
-    if (names.includes(ServiceName)) continue
-    await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
+  for (const name of new Set(checks.map(({ ServiceName }) => ServiceName))) {
+    if (name === '' || namesOf().includes(name)) continue
+    // Others can give a check such an ID too: pods do in a namespace of that name.
+    const instances = (await client.get(instancesOf(name))).filter(isManaged)
+    for (const { Node, ServiceID } of instances) {
+      if (!namesOf().includes(name)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
+    }
   }
 }
+
+/** A pod can copy the mark into its own metadata, but it cannot be of a gateway's kind. */
+const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
+  ServiceKind.endsWith('-gateway') && ServiceMeta?.[MANAGED] !== undefined
 
 /** Says all that was registered, so that a look at the service tells whether anything is to be done. */
 const versionOf = ({ lan, wan, ready }: GatewayInstance): string =>

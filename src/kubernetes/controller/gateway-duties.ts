@@ -1,10 +1,13 @@
 /**
  * The duties of the controller about gateways: which there are, with rights, in the catalog, and what they left.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { gossipKeyInUse } from '#federation'
 import { ObjectCache } from '../api/object-cache.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../api/resources.ts'
+import type { ServiceNamespaces } from '../injection/injector.ts'
 import { COMPONENT_METHOD } from './acl-objects.ts'
+import { keepApiGatewayAcl } from './acl-setup.ts'
 import { ApiGateways } from './api-gateways.ts'
 import type { Duties } from './duties.ts'
 import { keepFederationSecret } from './federation-secret.ts'
@@ -29,18 +32,43 @@ export class GatewayDuties {
   readonly #duties: Duties
   #apiGateways: ApiGateways | undefined
   readonly #apiGatewaysKnown: Latch
+  #podNamespaces: ServiceNamespaces = new Map()
+  readonly #podNamespacesKnown: Latch
+  #planning: Reconciler | undefined
 
   constructor(duties: Duties) {
     this.#duties = duties
     this.#apiGatewaysKnown = new Latch(duties.dependencies.signal)
+    this.#podNamespacesKnown = new Latch(duties.dependencies.signal)
   }
 
-  /** Starts them. @param access - the duty that gives gateways their rights */
-  start(access: Reconciler | undefined): void {
-    const { meshGateway, apiGateways } = this.#duties.settings
+  /** Starts them. */
+  start(): void {
+    const { meshGateway, apiGateways, injection, acls } = this.#duties.settings
     if (meshGateway.enabled) this.#followMeshGateways()
+    if (!injection.enabled) this.#podNamespacesKnown.resolve()
+    const access = acls.manage ? this.#reconcileAcl() : undefined
     const dependents = [access, this.#followEdgeGateways(), this.#forgetGateways()]
     if (apiGateways.enabled) this.#followGatewayApi(dependents)
+    else this.#apiGatewaysKnown.resolve()
+  }
+
+  /** Sets the namespaces whose pods each service has: a route needs a ReferenceGrant for those of others. */
+  setPodNamespaces(namespaces: ServiceNamespaces): void {
+    this.#podNamespacesKnown.resolve()
+    if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
+    this.#podNamespaces = namespaces
+    this.#planning?.trigger()
+  }
+
+  /** Separate from the ACL objects of the release's own components, so that no Gateway can block those. */
+  #reconcileAcl(): Reconciler {
+    const { settings } = this.#duties
+    const everyMs = settings.apiGateways.enabled ? 30 * SECOND_MS : HOUR_MS
+    return this.#duties.start('ACL objects of gateways', everyMs, async () => {
+      await Promise.all([this.#duties.accessHere.promise, this.#apiGatewaysKnown.promise])
+      await keepApiGatewayAcl(this.#duties.management(), settings, this.#apiGateways?.wanted ?? [])
+    })
   }
 
   #followMeshGateways(): void {
@@ -108,13 +136,13 @@ export class GatewayDuties {
 
   /** Takes out what gateways have left that are no longer wanted. */
   #forgetGateways(): Reconciler {
-    const { meshGateway, apiGateways, namespace, release } = this.#duties.settings
+    const { meshGateway, namespace, release } = this.#duties.settings
     const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
     this.#duties.forgetTokens('gateways', COMPONENT_METHOD, { labelSelector }, namespace)
     return this.#duties.start('gateways that are gone', HOUR_MS, async () => {
       await this.#duties.accessHere.promise
       // Those that are not known yet must not be taken for gone.
-      if (apiGateways.enabled) await this.#apiGatewaysKnown.promise
+      await this.#apiGatewaysKnown.promise
       const names = () => [
         ...(meshGateway.enabled ? [meshGateway.service] : []),
         ...this.atEdge.map(({ name }) => name),
@@ -125,13 +153,12 @@ export class GatewayDuties {
 
   /** Runs the gateways that objects of the Gateway API ask for. @param dependents - look again when there are others */
   #followGatewayApi(dependents: readonly (Reconciler | undefined)[]): void {
-    const onChange = () => {
-      for (const duty of [cluster, entries]) duty.trigger()
-    }
-    const gateways = new ApiGateways(this.#duties.settings, this.#duties.dependencies, onChange)
+    const gateways = new ApiGateways(this.#duties.settings, this.#duties.dependencies, () => this.#planning?.trigger())
     this.#apiGateways = gateways
-    const cluster = this.#duties.start('API gateways', 30 * SECOND_MS, async () => {
+    this.#planning = this.#duties.start('API gateways', 30 * SECOND_MS, async () => {
+      await this.#podNamespacesKnown.promise
       if (await gateways.read()) for (const duty of dependents) duty?.trigger()
+      entries.trigger()
       this.#apiGatewaysKnown.resolve()
       try {
         await gateways.run()

@@ -48,3 +48,27 @@ test('Secrets of others are neither kept nor asked for at once, however many the
     )
   }
 })
+
+test('a Secret that somebody else created is not overwritten', async (context) => {
+  const kube = await KubeServer.start(context)
+  const put = (name: string, manager: string, labels = {}) => {
+    const metadata = { name, namespace: 'consul', labels, managedFields: [{ manager }] }
+    kube.put(`${PATH}/${name}`, { metadata, data: secretData({ key: 'before' }) })
+  }
+  put('foreign', 'kubectl-create')
+  put('earlier', 'unknown', { 'managed-by': 'consul-k8s' })
+  put('unlabelled', 'hanse-consul')
+  const end = new AbortController()
+  context.after(() => end.abort())
+  const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal: end.signal }
+  const api = new KubeApi(kube.optionsOf('controller'))
+  const names = ['foreign', 'earlier', 'unlabelled']
+  const secrets = new Secrets({ release: 'consul', namespace: 'consul' }, names, { ...dependencies, api })
+  await secrets.ready
+  await assert.rejects(secrets.write('foreign', { key: 'after' }), { code: 'SECRET_NOT_OWNED' })
+  for (const name of names.slice(1)) await secrets.write(name, { key: 'after' })
+  assert.deepEqual(
+    names.map((name) => kube.objects.get(`${PATH}/${name}`)?.data),
+    ['before', 'after', 'after'].map((key) => secretData({ key })),
+  )
+})

@@ -92,14 +92,21 @@ export class Secrets {
     await this.#api.create<Secret>(SECRETS, this.#manifest(name, values(), type), this.#writer)
   }
 
-  /** Makes a Secret hold these values and no others. */
+  /** Makes a Secret hold these values and no others. @throws SECRET_NOT_OWNED */
   async write(name: string, values: Readonly<Record<string, string>>, type = 'Opaque'): Promise<void> {
     const data = secretData(values)
     const there = this.#cache.get(name)
     if (there !== undefined && sameData(there.data ?? {}, data)) return
+    if (there !== undefined && this.#isForeign(there)) throw kubernetesError('SECRET_NOT_OWNED', { secret: name })
     const manifest = this.#manifest(name, values, type)
     if (there === undefined) await this.#api.create<Secret>(SECRETS, manifest, this.#writer)
     else await this.#api.replace<Secret>(SECRETS, { ...there, data }, this.#writer)
+  }
+
+  /** Every release of the controller has labelled its Secrets. One whose label was removed still has it as a field manager. */
+  #isForeign({ metadata: { labels, managedFields = [] } }: Secret): boolean {
+    if (labels?.['managed-by'] === MANAGED_BY['managed-by']) return false
+    return managedFields.length > 0 && managedFields.every(({ manager }) => manager !== this.#writer)
   }
 
   #manifest(name: string, values: Readonly<Record<string, string>>, type: string): Secret {

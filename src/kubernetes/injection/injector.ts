@@ -2,17 +2,22 @@
  * Injection as the controller does it: answers about new pods in every replica, and keeps the pods in the catalog in the one that
  * works.
  */
-import { messageOf } from '#base'
+import { foldCase, messageOf } from '#base'
 import type { HttpClient } from '#client'
 import type { KubeObject } from '../api/kube-api.ts'
 import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
-import { NAMESPACES, PODS, SERVICES } from '../api/resources.ts'
+import { NAMESPACES, PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.ts'
+import { kubernetesError } from '../errors.ts'
 import { type AdmissionAnswer, admitPod } from './admission.ts'
 import { INJECTED_PODS } from './annotations.ts'
 import type { ServersForPods } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
+import { LoginRights } from './login-rights.ts'
+import { isOfOtherRelease, type PodRelease, rejectionOf, SYSTEM_SERVICES } from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
-import { type Registrar, type Registration, registrarOf, type SelectingService } from './pod-instances.ts'
+import { PodEvents } from './pod-events.ts'
+import { type Registration, registrarOf, type SelectingService } from './pod-instances.ts'
+import { mayJoin } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 
 const NOTHING = {}
@@ -60,66 +65,135 @@ export class PodAdmissions {
 /** How often the catalog is read again, to see what others have written there, or servers have lost. */
 export const CATALOG_READ_MS = 30_000
 
-/** Keeps all injected pods in the catalog. */
+/** A release with the chart's usual names, and without ACLs. */
+const USUAL_RELEASE: PodRelease = {
+  name: 'consul',
+  namespace: 'consul',
+  reservedNames: SYSTEM_SERVICES,
+  login: undefined,
+}
+
+/** The instances of a pod, or the error that keeps it from having any. */
+interface PodOutcome {
+  readonly registrations: readonly Registration[]
+  readonly problem?: unknown
+}
+
+/** Registers the injected pods of a release as the services that they may be. */
 export class PodsInCatalog {
   readonly #settings: InjectionSettings
+  readonly #release: PodRelease
   readonly #dependencies: ObjectCacheDependencies
   readonly #pods: ObjectCache<InjectablePod>
   readonly #services: ObjectCache<SelectingService>
+  /** Undefined without ACLs, as are the rights. */
+  readonly #accounts: ObjectCache<KubeObject> | undefined
+  #rights: LoginRights | undefined
+  readonly #events: PodEvents
   #catalog: PodCatalog | undefined
   #readMs = 0
-  /** Says what pods are while the Services stay the same, and what it has said. */
-  #registrar: Registrar | undefined
-  #registrations = new WeakMap<InjectablePod, readonly Registration[]>()
+  /** Caches the outcome for each pod; undefined after a change of Services, ServiceAccounts or rights. */
+  #outcomeOf: ((pod: InjectablePod) => PodOutcome) | undefined
+  #namespaces: ServiceNamespaces | undefined
 
-  constructor(settings: InjectionSettings, dependencies: ObjectCacheDependencies, onChange: () => void) {
+  constructor(
+    settings: InjectionSettings,
+    dependencies: ObjectCacheDependencies,
+    onChange: () => void,
+    release = USUAL_RELEASE,
+  ) {
     this.#settings = settings
+    this.#release = release
     this.#dependencies = dependencies
+    this.#events = new PodEvents(dependencies)
     this.#pods = new ObjectCache({ resource: PODS, labelSelector: INJECTED_PODS, onChange }, dependencies)
-    const onServices = () => {
-      this.#registrar = undefined
+    const invalidate = () => {
+      this.#outcomeOf = undefined
       onChange()
     }
-    this.#services = new ObjectCache({ resource: SERVICES, onChange: onServices }, dependencies)
+    this.#services = new ObjectCache({ resource: SERVICES, onChange: invalidate }, dependencies)
+    this.#accounts =
+      release.login && new ObjectCache({ resource: SERVICE_ACCOUNTS, onChange: invalidate }, dependencies)
+  }
+
+  /** The namespaces whose pods are registered as each service; undefined until that is known. */
+  get namespaces(): ServiceNamespaces | undefined {
+    return this.#namespaces
   }
 
   /** Makes the catalog say what there is. @throws POD_REFUSED; what keeps the servers from being asked */
   async keep(client: HttpClient): Promise<void> {
-    await Promise.all([this.#pods.ready, this.#services.ready])
+    await Promise.all([this.#pods.ready, this.#services.ready, this.#accounts?.ready])
     const catalog = await this.#read(client)
     const pods = this.#pods.all
     catalog.ids.keepOnly(new Set(pods.map(({ metadata }) => metadata.uid ?? '')))
-    await catalog.keep(
-      client,
-      pods.flatMap((pod) => this.#registrationsOf(pod, catalog)),
-    )
+    this.#outcomeOf ??= this.#judge(catalog)
+    const outcomeOf = this.#outcomeOf
+    const registrations = pods.flatMap((pod) => outcomeOf(pod).registrations)
+    this.#namespaces = namespacesOf(registrations)
+    try {
+      await catalog.keep(client, registrations)
+    } finally {
+      await this.#events.report(new Map(pods.map((pod) => [pod, outcomeOf(pod).problem])))
+    }
   }
 
   async #read(client: HttpClient): Promise<PodCatalog> {
-    const nowMs = this.#dependencies.clock.nowMs()
+    const { clock, log } = this.#dependencies
+    const { name, login } = this.#release
+    const nowMs = clock.nowMs()
     if (this.#catalog !== undefined && nowMs - this.#readMs < CATALOG_READ_MS) return this.#catalog
-    this.#catalog = await PodCatalog.read(client, this.#catalog)
+    try {
+      this.#rights = login && (await LoginRights.read(login, this.#rights))
+    } catch (error) {
+      if (this.#rights === undefined) throw error
+      log.warn('failed to read the binding rules of pods; the previous ones apply', { error: messageOf(error) })
+    }
+    this.#catalog = await PodCatalog.read(client, name, this.#catalog)
     this.#readMs = nowMs
-    this.#registrar = undefined
+    this.#outcomeOf = undefined
     return this.#catalog
   }
 
-  #registrationsOf(pod: InjectablePod, { ids }: PodCatalog): readonly Registration[] {
-    if (this.#registrar === undefined) {
-      this.#registrar = registrarOf(this.#services.all, this.#settings, ids.idOf)
-      this.#registrations = new WeakMap()
+  #judge({ ids }: PodCatalog): (pod: InjectablePod) => PodOutcome {
+    const namespaceOf = ({ metadata }: KubeObject) => metadata.namespace ?? ''
+    const isInMesh = (object: KubeObject) => mayJoin(namespaceOf(object), this.#settings)
+    const registrar = registrarOf(this.#services.all.filter(isInMesh), this.#settings, ids.idOf)
+    const accounts = Map.groupBy(this.#accounts?.all ?? [], namespaceOf)
+    const rights = this.#rights
+    const decide = (pod: InjectablePod): PodOutcome => {
+      if (isOfOtherRelease(pod, this.#release)) return { registrations: [] }
+      try {
+        if (!isInMesh(pod)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace: namespaceOf(pod) })
+        const registrations = registrar(pod)
+        const names = registrations.filter(isApplication).map(({ Service }) => Service.Service)
+        const logins = rights && { rights, accounts: accounts.get(namespaceOf(pod)) ?? [] }
+        const reason = rejectionOf(pod, names, this.#release, logins)
+        if (reason !== undefined) throw kubernetesError('POD_SERVICE_DENIED', { reason })
+        return { registrations }
+      } catch (problem) {
+        return { registrations: [], problem }
+      }
     }
-    const known = this.#registrations.get(pod)
-    if (known !== undefined) return known
-    let made: readonly Registration[] = []
-    try {
-      made = this.#registrar(pod)
-    } catch (error) {
-      const { namespace, name } = pod.metadata
-      const problem = messageOf(error)
-      this.#dependencies.log.warn('a pod cannot be registered', { pod: `${namespace}/${name}`, problem })
+    const outcomes = new WeakMap<InjectablePod, PodOutcome>()
+    return (pod) => {
+      const outcome = outcomes.get(pod) ?? decide(pod)
+      outcomes.set(pod, outcome)
+      return outcome
     }
-    this.#registrations.set(pod, made)
-    return made
   }
+}
+
+/** Namespaces by the case-folded name of a service. */
+export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
+
+const isApplication = ({ Service }: Registration): boolean => Service['Kind'] === undefined
+
+function namespacesOf(registrations: readonly Registration[]): ServiceNamespaces {
+  const namespaces = new Map<string, Set<string>>()
+  for (const { Service } of registrations.filter(isApplication)) {
+    const name = foldCase(Service.Service)
+    namespaces.set(name, (namespaces.get(name) ?? new Set<string>()).add(Service.Meta['k8s-namespace'] ?? ''))
+  }
+  return namespaces
 }

@@ -10,7 +10,7 @@ import { clientError, type HttpClient, listOf, segment } from '#client'
 import { int, list, map, string, struct } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { SIDECAR_PORTS } from './injected-pod.ts'
-import { InstanceIds } from './instance-ids.ts'
+import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { MANAGED, NODE_SUFFIX, type Registration } from './pod-instances.ts'
 
 /** Says what was registered, so that a look at the catalog tells whether anything is to be done. */
@@ -22,7 +22,7 @@ const MOST_REFUSALS = 64
 
 /** Asks for the nodes that the controller registers pods at. */
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
-const SidecarProxy = struct('Proxy', { DestinationServiceID: string })
+const SidecarProxy = struct('Proxy', { DestinationServiceID: string, DestinationServiceName: string })
 const servicesOf = (node: string) => ({
   path: `/v1/catalog/node-services/${segment(node)}`,
   kind: struct('NodeServices', {
@@ -61,12 +61,13 @@ export class PodCatalog {
   /**
    * Reads what stands there, and takes out nodes that have been empty since the last time: clusters replace theirs again and again.
    *
+   * @param release - the prefix of the release's objects
    * @throws what the servers refuse with
    */
-  static async read(client: HttpClient, before?: PodCatalog): Promise<PodCatalog> {
+  static async read(client: HttpClient, release: string, before?: PodCatalog): Promise<PodCatalog> {
     const nodes = await client.get(NODES, { query: { filter: 'Meta["synthetic-node"] == "true"' } })
     const held = new Map<string, Held>()
-    const ids = new InstanceIds()
+    const ids = new InstanceIds(release)
     const empty = new Set<string>()
     const emptyBefore = before ? before.#empty : empty
     const refusals = await all(nodes, async ({ Node }) => {
@@ -76,9 +77,13 @@ export class PodCatalog {
         else empty.add(Node)
       }
       for (const { ID, Kind, Port, Meta, Proxy: proxy } of Services ?? []) {
-        if (Meta?.['managed-by'] !== MANAGED) continue
+        if (Meta?.['managed-by'] !== MANAGED) {
+          ids.reserve(Node, ID)
+          continue
+        }
         held.set(keyOf(Node, ID), { Node, ServiceID: ID, content: Meta[CONTENT] ?? '' })
-        if (Kind !== 'connect-proxy') continue
+        // Earlier releases let a pod take the name of a sidecar, and with it the ID.
+        if (Kind !== 'connect-proxy' || proxy.DestinationServiceName.endsWith(SIDECAR_SUFFIX)) continue
         const index = Port - SIDECAR_PORTS.public
         ids.learn(proxy.DestinationServiceID, { node: Node, uid: Meta['pod-uid'] ?? '', index })
       }

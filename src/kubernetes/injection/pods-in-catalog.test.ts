@@ -4,14 +4,21 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger, systemClock, systemRandom } from '#base'
+import { HttpClient, healthOf } from '#client'
+import { createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
+import { applicationRule } from '../controller/acl-objects.ts'
+import { podReleaseOf } from '../controller/pod-release.ts'
+import { ControllerSettings } from '../controller/settings.ts'
 import { MARKS } from './annotations.ts'
+import { INIT_CONTAINER } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
 import { CATALOG_READ_MS, PodsInCatalog } from './injector.ts'
 
+const PREFIX = 'consul.hashicorp.com/'
 const limit = { timeout: 60_000 }
 
 interface NodeServices {
@@ -22,37 +29,75 @@ interface NodeServices {
   }[]
 }
 
+const MANAGEMENT = '11111111-2222-3333-4444-555555555555'
+const ACL = { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } } }
+const RELEASE = ControllerSettings.fromJson(
+  {
+    ...{ name: 'consul', namespace: 'consul', datacenter: 'dc1' },
+    gateways: [{ kind: 'ingress-gateway', name: 'edge', ports: [80] }],
+    acls: { bindingRuleSelector: 'serviceaccount.name!=default and serviceaccount.namespace!=guests' },
+  },
+  '',
+  { unknownKeys: 'refuse' },
+)
+
+interface PodExtras {
+  /** The annotation `connect-service`. */
+  readonly services?: string
+  /** The servers that the pod was injected for. */
+  readonly servers?: string
+}
+
 /** A cluster with a controller that keeps its pods in the catalog of a server. */
-async function cluster(context: TestContext) {
+async function cluster(context: TestContext, { hasAcl = false } = {}) {
   const kube = await KubeServer.start(context)
-  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const server = await (await testServers(context, { bootstrap_expect: 1, ...(hasAcl ? ACL : {}) })).start('s1')
+  const client = new HttpClient({ address: server.client.address, ...(hasAcl ? { token: MANAGEMENT } : {}) })
   const api = new KubeApi(kube.optionsOf('controller'))
   const ending = new AbortController()
   context.after(() => {
     ending.abort(new Error('the test has ended'))
     api.close()
+    client.close()
   })
   const clock = new ManualClock(0, systemClock.wallMs())
   const pods = new PodsInCatalog(
-    InjectionSettings.of({ enabled: true }),
+    InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], denyNamespaces: ['outside'] }),
     { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
     () => {},
+    podReleaseOf({ ...RELEASE, acls: { ...RELEASE.acls, manage: hasAcl } }, () => client),
   )
-  await pods.keep(client)
-  await eventually('changes are followed', () => kube.requests.filter((each) => each.includes('watch=')).length === 2)
+  await eventually('the server is ready', () => pods.keep(client))
   return {
     client,
     clock,
     keep: () => pods.keep(client),
-    pod(namespace: string, name: string, account = name, podIP = '10.1.0.1') {
+    pod(namespace: string, name: string, account = name, podIP = '10.1.0.1', extras: PodExtras = {}) {
+      const { services = '', servers = 'consul-server.consul.svc' } = extras
+      const ports = services.split(',').map((_, index) => 8080 + index)
+      const named = { [`${PREFIX}connect-service`]: services, [MARKS.servicePort]: ports.join() }
+      const initContainers = [{ name: INIT_CONTAINER, command: ['hanse', `-http-addr=https://${servers}:8501`] }]
       kube.put(`/api/v1/pods/${namespace}.${name}`, {
         metadata: {
           ...{ name, namespace, labels: { app: account, [MARKS.status]: 'injected' } },
-          annotations: { [MARKS.status]: 'injected' },
+          annotations: { [MARKS.status]: 'injected', ...named },
         },
-        spec: { nodeName: 'n1', serviceAccountName: account, containers: [{ name: 'main' }] },
+        spec: { nodeName: 'n1', serviceAccountName: account, initContainers, containers: [{ name: 'main' }] },
         status: { podIP, hostIP: '10.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
       } as never)
+    },
+    account(namespace: string, name: string, serviceName = '') {
+      const metadata = { name, namespace, annotations: { [`${PREFIX}service-name`]: serviceName } }
+      kube.put(`/api/v1/serviceaccounts/${namespace}.${name}`, { metadata })
+    },
+    /** Waits until the Event of a pod matches, as "type message". */
+    async expectEvent(namespace: string, name: string, pattern: RegExp): Promise<void> {
+      await eventually('the pod has the Event', async () => {
+        await pods.keep(client)
+        const [, event] = [...kube.objects].find(([path]) => path.includes(`/${namespace}/events/${name}.`)) ?? []
+        const { type, message } = (event ?? {}) as { readonly type?: string; readonly message?: string }
+        assert.match(`${type} ${message}`, pattern)
+      })
     },
     remove: (namespace: string, name: string) => kube.delete(`/api/v1/pods/${namespace}.${name}`),
     service(namespace: string, name: string, app: string) {
@@ -135,4 +180,82 @@ test('a node whose pods are gone leaves the catalog, and one with a gateway stay
   }
   assert.deepEqual(await nodes(), ['n1-virtual', 'n2-virtual', 's1'])
   assert.deepEqual(await nodes(), ['n2-virtual', 's1'])
+})
+
+test(
+  'a pod is not registered from a denied namespace, for another release, or under a reserved name',
+  limit,
+  async (context) => {
+    const { pod, service, client, expect, expectEvent } = await cluster(context)
+    service('outside', 'worker', 'none')
+    pod('outside', 'spy', 'payments')
+    pod('shop', 'other', 'other', '10.1.0.1', { servers: 'second-server.consul.svc' })
+    const reserved = ['consul', 'Mesh-Gateway', 'edge', 'worker-sidecar-proxy']
+    for (const [index, services] of reserved.entries()) pod('shop', `bad-${index}`, 'bad', '10.1.0.1', { services })
+    pod('shop', 'worker')
+    await expect('worker-worker worker shop')
+    await expectEvent('outside', 'spy', /^Warning .*namespace "outside" is excluded from the mesh/)
+    for (const index of reserved.keys()) await expectEvent('shop', `bad-${index}`, /^Warning .* reserved for /)
+    // The Service in the denied namespace does not make the pod a mere caller.
+    const [worker] = await client.get(healthOf('worker'))
+    assert.deepEqual(
+      worker?.Checks?.map(({ Status }) => Status),
+      ['passing'],
+    )
+  },
+)
+
+test('a pod never gets the instance ID of a sidecar, a gateway or any other instance', limit, async (context) => {
+  const { pod, client, clock, expect } = await cluster(context)
+  const node = { Node: 'n1-virtual', Address: '10.0.0.1', NodeMeta: { 'synthetic-node': 'true' } }
+  const Service = { ID: 'old-db', Service: 'legacy', Meta: { 'k8s-namespace': 'none' } }
+  await client.expect('PUT', '/v1/catalog/register', { body: { ...node, Service } })
+  clock.advance(CATALOG_READ_MS)
+  pod('bank', 'pay-0', 'pay')
+  await expect('old-db legacy none', 'pay-0-pay pay bank')
+  pod('blog', 'pay-0-pay-sidecar', 'proxy')
+  pod('blog', 'old', 'db')
+  pod('blog', 'consul-mesh-gateway-5d8f', 'x7k2p')
+  await expect(
+    'consul-mesh-gateway-5d8f.blog.x7k2p x7k2p blog',
+    'old-db legacy none',
+    'old.blog.db db blog',
+    'pay-0-pay pay bank',
+    'pay-0-pay-sidecar.blog.proxy proxy blog',
+  )
+})
+
+test('with ACLs a pod is registered only as a service that its login may write', limit, async (context) => {
+  const { pod, account, client, clock, expect, expectEvent } = await cluster(context, { hasAcl: true })
+  const as = (namespace: string, name: string, of: string, services: string) =>
+    pod(namespace, name, of, '10.1.0.1', { services })
+  account('shop', 'renamed', 'cart')
+  account('bank', 'admin')
+  as('shop', 'a', 'web', 'web')
+  as('shop', 'b', 'renamed', 'cart')
+  as('shop', 'c', 'web', 'payments')
+  as('shop', 'd', 'default', 'default')
+  as('guests', 'e', 'web', 'web')
+  as('shop', 'f', 'web', 'web,admin')
+  const allowed = ['a-web web shop', 'b-cart cart shop']
+  await expectEvent('shop', 'c', /^Warning .*ServiceAccount "web" has no write permission for the service "payments"/)
+  await expectEvent('shop', 'f', /^Warning .*no ServiceAccount of its namespace has .* "admin"/)
+  await expect(...allowed)
+
+  account('shop', 'admin')
+  const further = ['f-admin admin shop', 'f-web web shop']
+  await expect(...allowed, ...further)
+  await expectEvent('shop', 'f', /^Normal /)
+
+  // An operator's own binding rule counts too.
+  const put = (path: string, body: object) => client.expect('PUT', `/v1/acl/${path}`, { body })
+  const { AuthMethod } = applicationRule(RELEASE)
+  const CACert = createCertificateAuthority({}, { clock: systemClock }).certPem
+  const Config = { Host: 'https://127.0.0.1:1', CACert, ServiceAccountJWT: 'e30.e30.x' }
+  await put('auth-method', { Name: AuthMethod, Type: 'kubernetes', Config })
+  await put('policy', { Name: 'pay', Rules: 'service_prefix "pay" { policy = "write" }' })
+  await put('role', { Name: 'pay', Policies: [{ Name: 'pay' }] })
+  await put('binding-rule', { AuthMethod, Selector: 'serviceaccount.name==web', BindType: 'role', BindName: 'pay' })
+  clock.advance(CATALOG_READ_MS)
+  await expect(...allowed, 'c-payments payments shop', ...further)
 })

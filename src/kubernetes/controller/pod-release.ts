@@ -1,0 +1,24 @@
+/**
+ * The settings of a release, as the registration of pods needs them.
+ */
+import type { HttpClient } from '#client'
+import { ACLBindingRule } from '#codec'
+import { type PodRelease, SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
+import { applicationRule } from './acl-objects.ts'
+import type { ControllerSettings } from './settings.ts'
+
+/**
+ * The names of API gateways are not reserved: creating a Gateway must not deregister the service of its name.
+ *
+ * @param client - may read ACL objects
+ */
+export function podReleaseOf(settings: ControllerSettings, client: () => HttpClient): PodRelease {
+  const { name, namespace, datacenter, acls, meshGateway, gateways } = settings
+  const meshGateways = meshGateway.enabled ? [meshGateway.service] : []
+  return {
+    name,
+    namespace,
+    reservedNames: [...SYSTEM_SERVICES, ...meshGateways, ...gateways.map((gateway) => gateway.name)],
+    login: acls.manage ? { datacenter, rule: ACLBindingRule.of(applicationRule(settings)), client } : undefined,
+  }
+}

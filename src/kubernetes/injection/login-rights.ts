@@ -1,0 +1,106 @@
+/**
+ * The services that a ServiceAccount may register, computed as the servers compute the token of a login: from the binding rules of the
+ * auth method, and the roles and policies that these bind.
+ */
+import {
+  bindIdentity,
+  compileAuthorizer,
+  expandToken,
+  KUBERNETES_SHAPE,
+  matchingRules,
+  parseRules,
+  policiesInForce,
+  serviceAccountIdentity,
+} from '#acl'
+import { HanseError } from '#base'
+import { BINDING_RULES, type HttpClient, listOf } from '#client'
+import { type ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
+import type { KubeObject } from '../api/kube-api.ts'
+import { Annotations } from './annotations.ts'
+
+const ROLES = { path: '/v1/acl/roles', kind: listOf(ACLRole) }
+/** The list has no rules. */
+const POLICIES = { path: '/v1/acl/policies', kind: listOf(ACLPolicy) }
+
+/** How the pods of a release log in. */
+export interface PodLogin {
+  readonly datacenter: string
+  /** The binding rule that the chart's values define. */
+  readonly rule: ACLBindingRule
+  /** A client that may read ACL objects. */
+  readonly client: () => HttpClient
+}
+
+/** A snapshot of the ACL objects that decide the logins of pods. */
+export class LoginRights {
+  readonly #datacenter: string
+  readonly #rules: readonly ACLBindingRule[]
+  readonly #roles: readonly ACLRole[]
+  readonly #policies: ReadonlyMap<string, ACLPolicy>
+  readonly #decisions = new WeakMap<KubeObject, Map<string, boolean>>()
+
+  private constructor(
+    datacenter: string,
+    rules: readonly ACLBindingRule[],
+    roles: readonly ACLRole[],
+    policies: ReadonlyMap<string, ACLPolicy>,
+  ) {
+    this.#datacenter = datacenter
+    this.#rules = rules
+    this.#roles = roles
+    this.#policies = policies
+  }
+
+  /** @param before - the previous snapshot, whose unchanged policies are not read again @throws the errors of the client */
+  static async read({ datacenter, rule, client: clientOf }: PodLogin, before?: LoginRights): Promise<LoginRights> {
+    const client = clientOf()
+    const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
+    // The chart's rule counts while it is missing too: the controller restores it, and running pods must not be deregistered meanwhile.
+    const rules = [rule, ...stored.filter(({ Description }) => Description !== rule.Description)]
+    const policies = new Map<string, ACLPolicy>()
+    if (!rules.some(({ BindType }) => BindType === 'role' || BindType === 'policy')) {
+      return new LoginRights(datacenter, rules, [], policies)
+    }
+    const roles = await client.get(ROLES)
+    for (const { ID, ModifyIndex } of await client.get(POLICIES)) {
+      const known = before === undefined ? undefined : before.#policies.get(ID)
+      const isCurrent = known !== undefined && known.ModifyIndex === ModifyIndex
+      policies.set(ID, isCurrent ? known : await client.get({ path: `/v1/acl/policy/${ID}`, kind: ACLPolicy }))
+    }
+    return new LoginRights(datacenter, rules, roles, policies)
+  }
+
+  /** Whether a login with the ServiceAccount would have `service:write` for the service. */
+  allows(account: KubeObject, service: string): boolean {
+    const decisions = this.#decisions.get(account) ?? new Map<string, boolean>()
+    this.#decisions.set(account, decisions)
+    const isAllowed = decisions.get(service) ?? this.#decide(account, service)
+    decisions.set(service, isAllowed)
+    return isAllowed
+  }
+
+  #decide({ metadata: { namespace = '', name, uid = '', annotations } }: KubeObject, service: string): boolean {
+    const identity = serviceAccountIdentity(namespace, new Annotations(annotations).text('service-name') || name, uid)
+    const stored = {
+      roleByName: (wanted: string) => named(this.#roles, wanted),
+      policyByName: (wanted: string) => named([...this.#policies.values()], wanted),
+      role: (id: string) => this.#roles.find(({ ID }) => ID === id),
+      policy: (id: string) => this.#policies.get(id),
+    }
+    try {
+      const matching = matchingRules(this.#rules, identity, KUBERNETES_SHAPE)
+      const links = bindIdentity(matching, identity, stored, this.#datacenter)
+      if (links === undefined) return false
+      const policies = policiesInForce(expandToken(ACLToken.of(links), stored).policies, this.#datacenter)
+      const rules = policies.map(({ Rules }) => parseRules(Rules))
+      return compileAuthorizer(rules, { defaultPolicy: 'deny' }).serviceWrite(service)
+    } catch (error) {
+      // The servers reject such a login, for example when the account's name is no valid service name.
+      if (error instanceof HanseError) return false
+      throw error
+    }
+  }
+}
+
+const named = <T extends { readonly Name: string }>(all: readonly T[], name: string): T | undefined =>
+  all.find(({ Name }) => Name.toLowerCase() === name.toLowerCase())

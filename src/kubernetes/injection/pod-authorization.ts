@@ -1,0 +1,75 @@
+/**
+ * Decides which pods the controller registers, and as which services. Pure.
+ *
+ * The controller writes to the catalog with its own token, and the author of a pod controls all of the pod's labels and annotations,
+ * including those that mark it as injected. So none of them grants anything here.
+ */
+import { foldCase } from '#base'
+import type { KubeObject } from '../api/kube-api.ts'
+import { INIT_CONTAINER } from './injected-pod.ts'
+import { SIDECAR_SUFFIX } from './instance-ids.ts'
+import type { LoginRights, PodLogin } from './login-rights.ts'
+import type { InjectablePod } from './pods.ts'
+
+/** Calls for the servers and for other datacenters are routed to whatever is registered under these names. */
+export const SYSTEM_SERVICES: readonly string[] = ['consul', 'mesh-gateway']
+
+/** The release for which pods are registered. */
+export interface PodRelease {
+  /** The prefix of the release's objects. */
+  readonly name: string
+  readonly namespace: string
+  /** The service names of the servers and of the gateways that the chart's values list. */
+  readonly reservedNames: readonly string[]
+  /** Undefined without ACLs. */
+  readonly login: PodLogin | undefined
+}
+
+/** The ServiceAccounts of a pod's namespace, and what their logins may do. */
+export interface NamespaceLogins {
+  readonly rights: LoginRights
+  readonly accounts: readonly KubeObject[]
+}
+
+const SERVERS_FLAG = '-http-addr='
+
+/** Whether the pod was injected to use the servers of another release. */
+export function isOfOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRelease): boolean {
+  const command = spec.initContainers?.find((container) => container.name === INIT_CONTAINER)?.['command']
+  const words: readonly unknown[] = Array.isArray(command) ? command : []
+  const flag = words.find((word): word is string => typeof word === 'string' && word.startsWith(SERVERS_FLAG))
+  return (
+    flag !== undefined && URL.parse(flag.slice(SERVERS_FLAG.length))?.hostname !== `${name}-server.${namespace}.svc`
+  )
+}
+
+/**
+ * Why a pod may not be an instance of these services; undefined if it may.
+ *
+ * @param logins - undefined without ACLs
+ */
+export function rejectionOf(
+  { metadata: { namespace = '' }, spec }: InjectablePod,
+  services: readonly string[],
+  { reservedNames }: PodRelease,
+  logins: NamespaceLogins | undefined,
+): string | undefined {
+  const name = spec.serviceAccountName || 'default'
+  for (const service of services) {
+    const folded = foldCase(service)
+    if (reservedNames.some((reserved) => foldCase(reserved) === folded)) {
+      return `the service name "${service}" is reserved for the servers or a gateway`
+    }
+    if (folded.endsWith(SIDECAR_SUFFIX))
+      return `service names that end with "${SIDECAR_SUFFIX}" are reserved for sidecars`
+    if (logins === undefined) continue
+    // A pod keeps its token when its ServiceAccount is deleted.
+    const own = logins.accounts.find(({ metadata }) => metadata.name === name) ?? { metadata: { name, namespace } }
+    // A pod with several services mounts the tokens of other ServiceAccounts of its namespace.
+    const accounts = services.length > 1 ? [own, ...logins.accounts] : [own]
+    if (accounts.some((account) => logins.rights.allows(account, service))) continue
+    const whose = services.length > 1 ? 'no ServiceAccount of its namespace has' : `its ServiceAccount "${name}" has no`
+    return `${whose} write permission for the service "${service}"`
+  }
+  return undefined
+}

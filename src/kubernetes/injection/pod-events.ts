@@ -1,0 +1,46 @@
+/**
+ * Reports why a pod is not registered, in the log and in an Event on the pod, and withdraws the Event when the pod is registered.
+ */
+import { messageOf } from '#base'
+import { PODS, type Pod } from '../api/resources.ts'
+import { type EventsDependencies, tellProblem } from '../controller/events.ts'
+
+const SUBJECT = 'service registration'
+/** Kubernetes deletes Events after an hour. */
+const REPEAT_MS = 30 * 60_000
+/** Many rejected pods must not delay the registration of others; their Events follow in later runs. */
+const MAX_EVENTS_PER_RUN = 16
+
+export class PodEvents {
+  readonly #dependencies: EventsDependencies
+  /** By the UID of the pod. */
+  readonly #reported = new Map<string, { readonly message: string; readonly atMs: number }>()
+
+  constructor(dependencies: EventsDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /** @param problems - of all pods: the error that keeps each from being registered, or undefined */
+  async report(problems: ReadonlyMap<Pod, unknown>): Promise<void> {
+    const { clock, log } = this.#dependencies
+    const atMs = clock.nowMs()
+    const gone = new Set(this.#reported.keys())
+    const writes: Promise<void>[] = []
+    for (const [{ metadata }, problem] of problems) {
+      const uid = metadata.uid ?? ''
+      gone.delete(uid)
+      const before = this.#reported.get(uid)
+      const message = problem === undefined ? undefined : messageOf(problem)
+      const isReported = before?.message === message && atMs - (before?.atMs ?? atMs) < REPEAT_MS
+      if (isReported || writes.length >= MAX_EVENTS_PER_RUN) continue
+      if (message === undefined) this.#reported.delete(uid)
+      else {
+        this.#reported.set(uid, { message, atMs })
+        log.warn('a pod cannot be registered', { pod: `${metadata.namespace}/${metadata.name}`, problem: message })
+      }
+      writes.push(tellProblem({ resource: PODS, metadata }, SUBJECT, problem, this.#dependencies))
+    }
+    for (const uid of gone) this.#reported.delete(uid)
+    await Promise.all(writes)
+  }
+}
