@@ -130,10 +130,12 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
   ])
   return listeners.flatMap(({ name, filter_chains: chains }) => {
     if (name.startsWith(OUTBOUND)) {
-      return chains.flatMap((chain) => {
+      const upstreams = chains.flatMap((chain) => {
         const ips = valuesOf(chain, 'address_prefix')
         return ips.length === 0 ? [] : [{ id: '', ips, clusters: clustersIn(chain, routes) }]
       })
+      // The filter chain of an upstream is repeated for each port that a destination has.
+      return [...new Map(upstreams.map((each) => [JSON.stringify(each), each])).values()]
     }
     if (OTHERS.test(name)) return []
     return [

@@ -18,7 +18,9 @@ const CONNECT_TIMEOUT_MS = 5_000
 /** The listener for redirected connections. Envoy takes none that leads nowhere: without it they are refused. */
 export function transparentListeners(ruleset: SidecarRuleset): Listener[] {
   const { Port, MeshOnly, Upstreams, Destinations } = ruleset.Transparent
-  const chains = [...Upstreams.flatMap((each) => upstreamChains(ruleset, each)), ...destinationChains(ruleset)]
+  const inMesh = Upstreams.flatMap((each) => upstreamChains(ruleset, each))
+  const outside = destinationChains(ruleset)
+  const chains = [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
   if (Port === 0 || (MeshOnly && chains.length === 0)) return []
   const passing = { filters: [tcpProxy(`upstream.${ELSEWHERE}`, { cluster: ELSEWHERE })] }
   return [
@@ -32,6 +34,23 @@ export function transparentListeners(ruleset: SidecarRuleset): Listener[] {
     },
   ]
 }
+
+/**
+ * Copies of the upstreams' filter chains for each port that a destination has. Envoy matches the port first and does not backtrack, so
+ * at such a port it never considers a chain without one. An address that a destination has at the port is left out of the copy.
+ */
+function repeatedAtPorts(upstreams: readonly FilterChain[], destinations: readonly FilterChain[]): FilterChain[] {
+  const byPort = Map.groupBy(destinations, ({ filter_chain_match: match }) => match?.destination_port ?? 0)
+  return [...byPort].flatMap(([destination_port, chains]) => {
+    const taken = new Set(chains.flatMap(rangesOf).map(({ address_prefix }) => address_prefix))
+    return upstreams.flatMap((chain) => {
+      const prefix_ranges = rangesOf(chain).filter(({ address_prefix }) => !taken.has(address_prefix))
+      return prefix_ranges.length === 0 ? [] : [{ ...chain, filter_chain_match: { destination_port, prefix_ranges } }]
+    })
+  })
+}
+
+const rangesOf = ({ filter_chain_match: match }: FilterChain) => match?.prefix_ranges ?? []
 
 const prefixes = (addresses: readonly string[]) =>
   addresses.map((address) => ({ address_prefix: address, prefix_len: isIP(address) === 6 ? 128 : 32 }))
