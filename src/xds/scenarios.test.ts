@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { compared } from './compared-fixture.ts'
 import type { ResourceKind } from './resources/kinds.ts'
 import { MOVING } from './resources/mesh-gateway.ts'
-import { ADS, HEALTHY_ONLY } from './resources/values.ts'
+import { ADS, HEALTHY_ONLY, NO_TIMEOUTS } from './resources/values.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './scenario-fixture.ts'
 
 /**
@@ -24,6 +24,7 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
   const resources: typeof recorded = isOfGateway
     ? recorded.map((cluster) => (isAway(cluster) ? cluster : { ...HEALTHY_ONLY, ...cluster }))
     : recorded
+  if (scenario.proxy.includes('-gateway terminating') && kind === 'routes') return withoutDefaultTimeouts(resources)
   if (scenario.name === 'prepared-query' && kind === 'clusters') {
     const asOfServices = ({ name }: { readonly name?: unknown }) => ({
       alt_stat_name: name,
@@ -56,6 +57,10 @@ function withOutboundRds(recorded: Recorded): Recorded {
   })
   return { ...recorded, listeners, routes }
 }
+
+/** Consul's terminating gateways end a request after 15 s, whatever the caller's route allows. */
+const withoutDefaultTimeouts = (routes: readonly object[]): readonly object[] =>
+  JSON.parse(JSON.stringify(routes), (key, value) => (key === 'route' ? { ...NO_TIMEOUTS, ...value } : value))
 
 function withGrpcCheck(resources: readonly object[], kind: ResourceKind): readonly object[] {
   const text = JSON.stringify(resources)

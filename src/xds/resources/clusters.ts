@@ -111,7 +111,8 @@ const POLICIES: Readonly<Record<string, NonNullable<Cluster['lb_policy']>>> = {
   maglev: 'MAGLEV',
 }
 
-function balancing(balancer: LoadBalancer | null): Partial<Cluster> {
+/** The load balancing policy of a cluster, from a service's resolver. */
+export function balancing(balancer: LoadBalancer | null): Partial<Cluster> {
   const policy = POLICIES[balancer?.Policy ?? '']
   if (!balancer || !policy) return {}
   const { LeastRequestConfig: least, RingHashConfig: ring } = balancer

@@ -13,7 +13,7 @@ import { gatewayOutliers } from './outlier-detection.ts'
 import { RETRIED } from './routes.ts'
 import { upstreamTls } from './tls.ts'
 import { RETRY_BUDGET } from './upstream-limits.ts'
-import { ELSEWHERE, HEALTHY_ONLY, routeTimeout, seconds } from './values.ts'
+import { ELSEWHERE, HEALTHY_ONLY, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
@@ -64,15 +64,13 @@ export function destinationRoutes(ruleset: SidecarRuleset): RouteConfiguration[]
       )
     return {
       name: routesName(ruleset, port),
-      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(ELSEWHERE, '*', UNLIMITED)])],
+      // Requests to other hosts get no timeouts for sharing a port with a destination.
+      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(ELSEWHERE, '*', NO_TIMEOUTS)])],
       validate_clusters: true,
       ignore_port_in_host_matching: true,
     }
   })
 }
-
-/** Requests to hosts outside the mesh get no timeouts for sharing a port with a destination. */
-const UNLIMITED: Action = { timeout: '0s', idle_timeout: '0s' }
 
 const hostOf = (cluster: string, domain: string, action: Action) => ({
   name: cluster,

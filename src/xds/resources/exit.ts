@@ -9,6 +9,7 @@ import { isIP } from 'node:net'
 import { type ExitRuleset, type ExitService, type ExitTarget, seesRequests } from '#mesh'
 import { typed } from '../messages.ts'
 import { anyService, callerNames } from './caller-names.ts'
+import { balancing } from './clusters.ts'
 import { assignments, discoveryOf, lookedUp, nameMeaning } from './discovery.ts'
 import { exitSecrets, exitTls } from './exit-tls.ts'
 import { oneRoute, tcpProxyToAny } from './http-manager.ts'
@@ -18,8 +19,10 @@ import { networkAccess } from './intentions.ts'
 import { keyClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { passingListener } from './mesh-gateway.ts'
+import { instanceOutliers } from './outlier-detection.ts'
+import { hashPolicies } from './routes.ts'
 import { downstreamTls, secretsOf } from './tls.ts'
-import { addressOf, seconds } from './values.ts'
+import { addressOf, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
@@ -41,7 +44,7 @@ export function exitResources(ruleset: ExitRuleset): ProxyResources {
       traffic_direction: 'INBOUND',
     })),
     routes: targets.flatMap(({ service, target }) =>
-      seesRequests(service.Protocol) ? [routesTo(target.SNI, service.RewritesHost)] : [],
+      seesRequests(service.Protocol) ? [routesTo(target.SNI, service)] : [],
     ),
   }
 }
@@ -73,8 +76,14 @@ function filtersOf({ Datacenter, HTTP }: ExitRuleset, service: ExitService, clus
   return [inboundManager({ statPrefix, protocol, routes: cluster, mesh: HTTP, access: service, forwardsCaller: true })]
 }
 
-const routesTo = (cluster: string, rewritesHost: boolean): RouteConfiguration => ({
-  ...oneRoute(cluster, cluster, cluster, rewritesHost ? { auto_host_rewrite: true } : {}),
+/** No default timeouts: the caller's proxy enforces those of its route, which the gateway does not know. */
+const routesTo = (cluster: string, service: ExitService): RouteConfiguration => ({
+  ...oneRoute(cluster, cluster, cluster, {
+    ...NO_TIMEOUTS,
+    ...routeTimeout('timeout', service.RequestTimeoutMs),
+    ...hashPolicies(service.LoadBalancer),
+    ...(service.RewritesHost ? { auto_host_rewrite: true } : {}),
+  }),
   validate_clusters: true,
 })
 
@@ -85,7 +94,9 @@ function clusterOf(ruleset: ExitRuleset, service: ExitService, target: ExitTarge
     name,
     ...(IsAddress ? atAddress(target, meaning) : discoveryOf(name, Endpoints, meaning)),
     connect_timeout: seconds(ruleset.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
-    outlier_detection: {},
+    ...balancing(service.LoadBalancer),
+    // A TCP cluster must not change with its endpoints: connections of a replaced cluster cannot be closed (open-connections.ts).
+    outlier_detection: seesRequests(service.Protocol) ? instanceOutliers(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: exitTls(service) }),
     ...http2Options(service.Protocol),
   }

@@ -224,7 +224,7 @@ function added(headers: HeaderModifiers | null | undefined): Message<'envoy.conf
 }
 
 /** What of a request decides where it goes, for policies that send equal requests to the same instance. */
-function hashPolicies(balancer: LoadBalancer | null): Action {
+export function hashPolicies(balancer: LoadBalancer | null): Action {
   const policies = (balancer?.HashPolicies ?? []).map(({ Field, FieldValue, CookieConfig, SourceIP, Terminal }) => {
     const terminal = Terminal ? { terminal: true } : {}
     if (SourceIP) return { connection_properties: { source_ip: true }, ...terminal }

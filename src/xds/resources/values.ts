@@ -20,11 +20,12 @@ export function addressOf(place: {
   return { pipe: { path: SocketPath, ...(SocketMode === '' ? {} : { mode: Number.parseInt(SocketMode, 8) }) } }
 }
 
-/** A time as protobuf's JSON has it. */
-export const seconds = (ms: number): string => `${ms / 1000}s`
-
 /** Envoy rejects durations of about 292 years and more. */
-const MAX_TIMEOUT_MS = 9e12
+const MAX_DURATION_MS = 9e12
+
+/** A duration as protobuf's JSON has it: at most nine decimals, and no exponent. */
+export const seconds = (ms: number): string =>
+  `${(Math.min(ms, MAX_DURATION_MS) / 1000).toFixed(9).replace(/\.?0+$/, '')}s`
 
 /**
  * A timeout of a route. In config entries 0 keeps Envoy's default and a negative value turns the timeout off, for which Envoy uses 0.
@@ -34,8 +35,11 @@ export function routeTimeout(
   field: 'timeout' | 'idle_timeout',
   ms: number,
 ): Pick<Message<'envoy.config.route.v3.RouteAction'>, typeof field> {
-  return ms === 0 ? {} : { [field]: seconds(ms < 0 ? 0 : Math.min(Math.ceil(ms), MAX_TIMEOUT_MS)) }
+  return ms === 0 ? {} : { [field]: seconds(ms < 0 ? 0 : Math.ceil(ms)) }
 }
+
+/** Turns off both timeouts of a route. */
+export const NO_TIMEOUTS: Message<'envoy.config.route.v3.RouteAction'> = { timeout: '0s', idle_timeout: '0s' }
 
 /** Whether connections speak HTTP/2, so that both sides have to know it from the beginning. */
 export const speaksHttp2 = (protocol: string): boolean => protocol === 'http2' || protocol === 'grpc'
