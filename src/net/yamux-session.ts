@@ -132,6 +132,7 @@ export class YamuxSession implements RequestHolder {
   }
 
   #acknowledgement(signal: AbortSignal | undefined): Promise<void> {
+    signal?.throwIfAborted()
     if (this.#openWaiters.length >= MAX_STREAMS) throw netError('YAMUX_STREAMS', { limit: MAX_STREAMS })
     return new Promise((resolve, reject) => {
       const onAbort = () => {

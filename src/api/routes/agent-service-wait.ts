@@ -42,6 +42,7 @@ export async function waitForHash(context: RouteContext, agent: AgentPort, reque
     const stopListening = agent.local.onServiceChange(look)
     stopWatching = first.watch.onFire(look)
     request.signal.addEventListener('abort', finish, { once: true })
+    if (request.signal.aborted) finish()
   })
 }
 

@@ -103,6 +103,7 @@ function nextEvent(
     const timer = clock.after(waitMs, finish)
     const stop = agent.events.onEvent(() => happened() && finish())
     signal.addEventListener('abort', finish, { once: true })
+    if (signal.aborted) finish()
   })
 }
 

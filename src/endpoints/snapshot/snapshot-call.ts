@@ -35,6 +35,7 @@ export async function askSnapshot(
   const abort = () => stream.destroy()
   stream.on('error', () => {})
   signal?.addEventListener('abort', abort, { once: true })
+  if (signal?.aborted) abort()
   // What goes wrong while the archive is sent is told by the reply, or by its absence.
   const asked = encode(SnapshotRequest, request)
   // Servers of Consul take the end of a request without an archive for the asker leaving, and cut some answers short.
