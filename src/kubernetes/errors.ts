@@ -194,7 +194,25 @@ export const kubernetesError = errorTable({
     message: ({ domain }: { domain: string }) =>
       `The cluster's DNS has a block for "${domain}" already, which somebody else has written`,
     hint: () =>
-      'take it out of ConfigMap "coredns" in namespace "kube-system", or let it forward to the datacenter itself',
+      'remove it from ConfigMap "coredns", "coredns-custom" or "kube-dns" in namespace "kube-system", or let it forward to the datacenter itself',
+  },
+  DNS_UNSAFE: {
+    status: 409,
+    message: ({ domain, reason }: { domain: string; address: string; reason: string }) =>
+      `Cannot add "${domain}" to the cluster's DNS safely: ${reason}`,
+    hint: ({ address }: { address: string }) => `correct that, or forward the domain to ${address} by hand`,
+  },
+  DNS_NODE_LOCAL: {
+    status: 409,
+    message: ({ domain }: { domain: string; address: string; configMap: string }) =>
+      `NodeLocal DNSCache does not forward queries for "${domain}" to the datacenter, so pods cannot resolve its names`,
+    hint: ({ domain, address, configMap }: { domain: string; address: string; configMap: string }) =>
+      `in ConfigMap "${configMap}" of namespace "kube-system", add a block "${domain}:53" with the "bind" line of the other blocks and "forward . ${address}"`,
+  },
+  POD_RUNS_AS_PROXY: {
+    status: 422,
+    message: ({ container, user, field }: { container: string; user: number; field: string }) =>
+      `Container "${container}" runs as user ${user}, which is Envoy's, and would bypass the proxy: set ${field} to another user`,
   },
   DNS_UNKNOWN: {
     status: 500,

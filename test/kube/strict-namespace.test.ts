@@ -1,8 +1,10 @@
 /**
  * Pods in the mesh where Kubernetes allows them no rights: their node leads their connections to their proxies.
+ * The same installation shows what the admission webhook is asked about, and that it recovers.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { eventually } from '../support/eventually.ts'
 import { Clusters } from './clusters.ts'
 import { Installation, primaryValues } from './installation.ts'
 
@@ -71,4 +73,58 @@ test('pods of a restricted namespace call each other through their proxies, unde
   clusters.sh('kubectl --context dc1 apply --filename intentions.json')
   await clusters.until('the call is answered', call, (text) => text === '200 from api\n')
   assert.match(clusters.sh('hanse k8s status -context dc1 || true'), /^ok +pod consul-redirector-\w+/m)
+})
+
+/** Has the API server admit a pod without storing it. @returns the names of its init containers, or the rejection */
+function admitted(namespace: string, annotations: object, runAsUser = 1_000): string {
+  const containers = [{ name: 'main', image: IMAGE, securityContext: RESTRICTED.container }]
+  const spec = { securityContext: { ...RESTRICTED.pod, runAsUser }, containers }
+  clusters.write('pod.json', {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'trial', namespace, annotations },
+    spec,
+  })
+  const create = "create --dry-run=server --filename pod.json --output jsonpath='{.spec.initContainers[*].name}'"
+  return clusters.sh(`kubectl --context dc1 ${create} 2>&1 || true`)
+}
+const ASKS = { 'consul.hashicorp.com/connect-inject': 'true' }
+
+test("a pod in the release's namespace is injected if it asks", () => {
+  assert.match(admitted(dc1.namespace, ASKS), /envoy-sidecar/)
+  assert.equal(admitted(dc1.namespace, {}), '')
+})
+
+test("containers that run as Envoy's user are rejected, ephemeral ones too", () => {
+  assert.match(admitted(NAMESPACE, ASKS, 5_995), /"main" runs as user 5995/)
+  const kubectl = `kubectl --context dc1 --namespace ${NAMESPACE}`
+  const pod = clusters.sh(`${kubectl} get pods --selector app=web --output name`).trim()
+  const debug = (runAsUser: number) => {
+    const container = { name: 'debug', image: IMAGE, securityContext: { ...RESTRICTED.container, runAsUser } }
+    const patch = JSON.stringify({ spec: { ephemeralContainers: [container] } })
+    return clusters.sh(
+      `${kubectl} patch ${pod} --subresource ephemeralcontainers --dry-run=server --patch '${patch}' 2>&1 || true`,
+    )
+  }
+  assert.match(debug(5_995), /"debug" runs as user 5995/)
+  assert.match(debug(1_000), /patched/)
+})
+
+test('pods are admitted again after the webhook configuration was replaced, and by a new controller while no server runs', async () => {
+  const configuration = JSON.parse(
+    clusters.sh('kubectl --context dc1 get mutatingwebhookconfiguration consul-connect-injector --output json'),
+  )
+  assert.equal(configuration.metadata.annotations['hanse/bootstrapped'], 'true')
+  for (const { clientConfig } of configuration.webhooks) clientConfig.caBundle = undefined
+  clusters.write('webhook.json', configuration)
+  clusters.sh('kubectl --context dc1 replace --filename webhook.json')
+  const isInjecting = () => /envoy-sidecar/.test(admitted(NAMESPACE, ASKS))
+  await eventually('caBundle is restored', isInjecting)
+
+  clusters.sh(dc1.kubectl('scale statefulset/consul-server deployment/consul-controller --replicas=0'))
+  clusters.sh(dc1.kubectl("wait --for=delete pods --selector 'component in (server,controller)' --timeout 120s"))
+  assert.equal(admitted(NAMESPACE, { 'consul.hashicorp.com/connect-inject': 'false' }), '')
+  clusters.sh(dc1.kubectl('scale deployment/consul-controller --replicas=1'))
+  clusters.sh(dc1.kubectl('rollout status deployment/consul-controller --timeout 120s'))
+  await eventually('the new controller injects', isInjecting)
 })

@@ -15,6 +15,16 @@ rules:
   - apiGroups: [""]
     resources: [pods, services, namespaces]
     verbs: [list, watch]
+  {{- if .Values.global.acls.manageSystemACLs }}
+  # The ServiceAccount of a pod decides which service it may be registered as.
+  - apiGroups: [""]
+    resources: [serviceaccounts]
+    verbs: [list, watch]
+  {{- end }}
+  # An event on the pod reports why it is not registered.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [get, create, patch]
   - apiGroups: [admissionregistration.k8s.io]
     resources: [mutatingwebhookconfigurations]
     resourceNames: [{{ $name }}-connect-injector]
@@ -31,8 +41,24 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $nam
 subjects:
   - { kind: ServiceAccount, name: {{ $name }}-controller, namespace: {{ .Release.Namespace }} }
 ---
-# The controller writes its certificate's authority into this object. It is asked about pods that want to be injected, and about no
-# others, so that the cluster can go on without it.
+{{- $own := .Release.Namespace }}
+{{- $isName := "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$" }}
+{{- $byName := "kubernetes.io/metadata.name" }}
+{{- $selector := dict }}
+{{- if $inject.namespaceSelector }}{{- $selector = include "hanse.asYaml" (list $inject.namespaceSelector .) | fromYaml }}{{- end }}
+{{- /* Kubernetes rejects a selector with a value that no namespace can have. */}}
+{{- $denied := list "kube-system" "kube-public" }}
+{{- range $inject.k8sDenyNamespaces }}{{- if regexMatch $isName (toString .) }}{{- $denied = append $denied (toString .) }}{{- end }}{{- end }}
+{{- $limits := append ($selector.matchExpressions | default list) (dict "key" $byName "operator" "NotIn" "values" (uniq $denied)) }}
+{{- if not (has "*" ($inject.k8sAllowNamespaces | default list)) }}
+{{- $allowed := list }}
+{{- range $inject.k8sAllowNamespaces }}{{- if regexMatch $isName (toString .) }}{{- $allowed = append $allowed (toString .) }}{{- end }}{{- end }}
+{{- $limits = append $limits (ternary (dict "key" $byName "operator" "DoesNotExist") (dict "key" $byName "operator" "In" "values" $allowed) (empty $allowed)) }}
+{{- end }}
+{{- $annotation := "\"consul.hashicorp.com/connect-inject\"" }}
+{{- $isSet := printf "has(object.metadata.annotations) && %s in object.metadata.annotations" $annotation }}
+{{- $isOff := printf "object.metadata.annotations[%s] in [\"false\", \"False\", \"FALSE\", \"f\", \"F\", \"0\"]" $annotation }}
+# The controller writes caBundle into this object. As few pods as possible are sent to it, so that the cluster can run without it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -41,35 +67,53 @@ metadata:
     {{- $labels | nindent 4 }}
     component: connect-injector
 webhooks:
-  - name: {{ $name }}-connect-injector.consul.hashicorp.com
+  {{- /* New pods of other namespaces; new pods of the release's namespace; ephemeral containers of injected pods. */}}
+  {{- range $for := list "" "own-namespace." "ephemeral." }}
+  {{- $isEphemeral := eq $for "ephemeral." }}
+  - name: {{ $for }}{{ $name }}-connect-injector.consul.hashicorp.com
     admissionReviewVersions: [v1]
     sideEffects: None
     failurePolicy: {{ $inject.failurePolicy }}
     timeoutSeconds: 10
+    # A later webhook may add a container that runs as Envoy's user.
+    reinvocationPolicy: IfNeeded
     clientConfig:
       service:
         name: {{ $name }}-controller-webhook
-        namespace: {{ .Release.Namespace }}
+        namespace: {{ $own }}
         path: /mutate
     rules:
       - apiGroups: [""]
         apiVersions: [v1]
-        operations: [CREATE]
-        resources: [pods]
-    {{- $selector := dict }}
-    {{- if $inject.namespaceSelector }}{{- $selector = include "hanse.asYaml" (list $inject.namespaceSelector .) | fromYaml }}{{- end }}
-    {{- $others := dict "key" "kubernetes.io/metadata.name" "operator" "NotIn" "values" (list "kube-system" "kube-public" .Release.Namespace) }}
-    {{- $_ := set $selector "matchExpressions" (append ($selector.matchExpressions | default list) $others) }}
+        operations: [{{ ternary "UPDATE" "CREATE" $isEphemeral }}]
+        resources: [{{ ternary "pods/ephemeralcontainers" "pods" $isEphemeral }}]
+    {{- $expressions := $limits }}
+    {{- if not $isEphemeral }}
+    {{- $expressions = append $limits (dict "key" $byName "operator" (ternary "NotIn" "In" (eq $for "")) "values" (list $own)) }}
+    {{- end }}
     namespaceSelector:
-      {{- toYaml $selector | nindent 6 }}
-    {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
+      {{- toYaml (set (deepCopy $selector) "matchExpressions" $expressions) | nindent 6 }}
+    {{- if $isEphemeral }}
+    objectSelector:
+      matchLabels: { consul.hashicorp.com/connect-inject-status: injected }
+    {{- else if $for }}
+    # The release's own pods, the controller's among them, must start without the webhook.
+    objectSelector:
+      matchExpressions:
+        - { key: app, operator: NotIn, values: [consul] }
+    {{- end }}
+    {{- if and (not $isEphemeral) (semverCompare ">=1.28-0" $.Capabilities.KubeVersion.Version) }}
     matchConditions:
       # They are never injected, and the cluster's network is among them, without which no controller runs.
       - name: has-its-own-network
         expression: "!has(object.spec.hostNetwork) || !object.spec.hostNetwork"
-      {{- if not $inject.default }}
+      {{- if and $inject.default (not $for) }}
+      - name: does-not-opt-out
+        expression: '!({{ $isSet }} && {{ $isOff }})'
+      {{- else }}
       - name: asks-for-it
-        expression: has(object.metadata.annotations) && "consul.hashicorp.com/connect-inject" in object.metadata.annotations
+        expression: '{{ $isSet }} && !({{ $isOff }})'
       {{- end }}
     {{- end }}
+  {{- end }}
 {{- end }}

@@ -172,6 +172,25 @@ spec:
             failureThreshold: 6
           resources:
             {{- include "hanse.asYaml" (list .Values.controller.resources $) | nindent 12 }}
+{{- if and .Values.connectInject.enabled (gt (int .Values.controller.replicas) 1) }}
+---
+# No pod of the mesh can be created while no controller runs. With one replica a budget would only block the drain of its node.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}-controller
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+    component: controller
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: consul
+      release: {{ .Release.Name }}
+      component: controller
+{{- end }}
 {{- if or .Values.controller.enabled .Values.connectInject.enabled }}
 ---
 apiVersion: v1

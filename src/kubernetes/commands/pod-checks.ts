@@ -7,7 +7,9 @@
 import { ProxiesReply, type ProxyStatus } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Pod } from '../api/resources.ts'
+import type { ControllerSettings } from '../controller/settings.ts'
 import { INJECTED_PODS, MARKS, warningsAbout } from '../injection/annotations.ts'
+import { mayJoin } from '../injection/pod-options.ts'
 import type { Container } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
@@ -40,7 +42,7 @@ export async function podChecks(asked: AskedServer, tools: ClusterTools, nowMs: 
   const pods = [...injected, ...gateways.filter(({ spec }) => spec?.initContainers !== undefined)]
   const running = pods.filter(({ status, metadata }) => status?.phase === 'Running' && !metadata.deletionTimestamp)
   const wrong = [
-    ...(isInjecting ? await leftOut(tools) : []),
+    ...(isInjecting ? await leftOut(asked.settings, tools) : []),
     // A server that does not answer may be the one that a pod follows.
     ...running.flatMap((pod) =>
       findingsOf(pod, proxiesOf(pod, running, Proxies ?? []), (Silent ?? []).length > 0, asked, nowMs),
@@ -96,17 +98,29 @@ function findingsOf(
 
 const nameOf = ({ metadata }: KubeObject): string => `pod ${metadata.namespace}/${metadata.name}`
 
-/** Pods that ask for a sidecar and have none: they were made while nobody injected. */
-async function leftOut(tools: ClusterTools): Promise<readonly Finding[]> {
+/** Pods that ask for a sidecar and have none, each with the reason: a restart helps only where the webhook would inject it now. */
+async function leftOut(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const annotation = 'consul\\.hashicorp\\.com/connect-inject'
-  const template = `{range .items[?(@.metadata.annotations.${annotation}=="true")]}{.metadata.namespace}/{.metadata.name}{"\\n"}{end}`
+  const fields = '{.metadata.namespace} {.metadata.name} {.spec.hostNetwork} {.metadata.labels.app}'
+  const template = `{range .items[?(@.metadata.annotations.${annotation}=="true")]}${fields}{"\\n"}{end}`
   const selector = `!${MARKS.status}`
   const args = ['get', 'pods', '--all-namespaces', '--selector', selector, '--output', `jsonpath=${template}`]
-  const names = (await tools.kubectl(args)).split('\n').filter((name) => name !== '')
-  return names.map((name) => ({
-    level: 'problem',
-    what: `pod ${name}`,
-    text: 'it asks to be in the mesh, and was made when nobody injected it: it is called and calls without intentions',
-    hint: RESTART,
-  }))
+  const lines = (await tools.kubectl(args)).split('\n').filter((line) => line !== '')
+  return lines.map((line) => {
+    const [namespace = '', name = '', hostNetwork, app] = line.split(' ')
+    const finding = (reason: string, hint: string): Finding => ({
+      level: 'problem',
+      what: `pod ${namespace}/${name}`,
+      text: `it asks to be in the mesh, ${reason}: it is called and calls without intentions`,
+      hint,
+    })
+    if (hostNetwork === 'true') return finding('but has hostNetwork', 'turn hostNetwork off, or remove the annotation')
+    if (!mayJoin(namespace, settings.injection)) {
+      return finding('but its namespace is excluded', 'see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
+    }
+    if (namespace === settings.namespace && app === 'consul') {
+      return finding("but has the label of the release's own pods", 'change its label "app", or its namespace')
+    }
+    return finding('and was made when nobody injected it', RESTART)
+  })
 }

@@ -5,6 +5,7 @@
 import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
+import { isExemptInReleaseNamespace } from '../injection/admission.ts'
 import { PodAdmissions } from '../injection/injector.ts'
 import { keepWebhookCertificate } from './certificates.ts'
 import { BOOTSTRAPPED, isControllerReady } from './readiness.ts'
@@ -12,7 +13,7 @@ import { Reconciler } from './reconciler.ts'
 import type { Secrets } from './secrets.ts'
 import { serversForPods } from './servers.ts'
 import { type ControllerSettings, isSecondary } from './settings.ts'
-import { Webhook } from './webhook.ts'
+import { type PodAdmission, Webhook } from './webhook.ts'
 import { reconcileWebhookConfiguration } from './webhook-configuration.ts'
 
 const HOUR_MS = 3_600_000
@@ -46,8 +47,14 @@ export class AdmissionServer {
     this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
     const servers = () => serversForPods(settings, names, secrets)
     const pods = injection.enabled ? new PodAdmissions(injection, servers, dependencies) : undefined
+    const admitPod: PodAdmission | undefined =
+      pods &&
+      ((pod, namespace) =>
+        namespace === settings.namespace && isExemptInReleaseNamespace(pod)
+          ? { allowed: true }
+          : pods.admit(pod, namespace))
     const probes = { isReady: () => this.#isReady(), stuck: () => this.#stuck() }
-    this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod: pods?.admit, probes })
+    this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod, probes })
     const run = async () => {
       await secrets.ready
       const certificate = await keepWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })

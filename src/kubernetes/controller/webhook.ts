@@ -10,14 +10,14 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import { type Logger, messageOf } from '#base'
 import { configEntryName, type PemPair } from '#codec'
-import { listenOn } from '#net'
+import { LimitedLog, listenOn } from '#net'
 import {
   CUSTOM_RESOURCES,
   type CustomObject,
   type CustomResourceKind,
   entryOf,
 } from '../definitions/custom-resources.ts'
-import type { AdmissionAnswer } from '../injection/admission.ts'
+import { type AdmissionAnswer, admitEphemeralContainers } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { OpenReviews } from './open-reviews.ts'
 
@@ -39,7 +39,13 @@ interface Review {
 
 interface PodReview {
   readonly apiVersion?: string
-  readonly request?: { readonly uid: string; readonly namespace: string; readonly object: InjectablePod | null }
+  readonly request?: {
+    readonly uid: string
+    readonly namespace: string
+    readonly subResource?: string
+    readonly object: InjectablePod | null
+    readonly oldObject?: InjectablePod | null
+  }
 }
 
 /**
@@ -99,9 +105,12 @@ export class Webhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
   readonly #reviews = new OpenReviews()
+  /** Any pod can send requests. */
+  readonly #log: LimitedLog
 
   constructor(options: WebhookOptions) {
     this.#options = options
+    this.#log = new LimitedLog(options.log)
   }
 
   /** Serves with a certificate; a new one is in force for connections to come. @throws LISTEN_IN_USE, LISTEN_FAILED */
@@ -129,11 +138,12 @@ export class Webhook {
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const end = (status: number, body: string) =>
       response.writeHead(status, { 'Content-Type': 'application/json' }).end(body)
-    const { admitPod, probes, log } = this.#options
+    const { admitPod, probes } = this.#options
     if (request.method === 'GET' && request.url === '/healthz') return void end(probes.isReady() ? 200 : 503, '{}')
     if (request.method === 'GET' && request.url === '/livez') {
       const stuck = probes.stuck()
-      if (stuck.length > 0) log.error('the liveness probe fails: reconcilers are stuck', { stuck: stuck.join(', ') })
+      if (stuck.length > 0)
+        this.#log.warn('liveness', 'the liveness probe fails: reconcilers are stuck', { stuck: stuck.join(', ') })
       return void end(stuck.length === 0 ? 200 : 503, '{}')
     }
     const path = request.url?.split('?')[0]
@@ -148,7 +158,7 @@ export class Webhook {
     try {
       end(200, JSON.stringify(await review(await this.#bodyOf(request))))
     } catch (error) {
-      log.warn('an admission review could not be answered', { error: messageOf(error) })
+      this.#log.warn('review', 'an admission review could not be answered', { error: messageOf(error) })
       end(400, '{}')
     } finally {
       this.#reviews.end(request)
@@ -182,6 +192,10 @@ export class Webhook {
 async function podReview(text: string, admitPod: PodAdmission): Promise<object> {
   const { apiVersion = 'admission.k8s.io/v1', request }: PodReview = JSON.parse(text)
   if (!request?.object) throw new Error('the review has no pod')
-  const { uid, namespace, object } = request
-  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...(await admitPod(object, namespace)) } }
+  const { uid, namespace, subResource, object, oldObject } = request
+  const answer =
+    subResource === 'ephemeralcontainers'
+      ? admitEphemeralContainers(object, oldObject)
+      : await admitPod(object, namespace)
+  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...answer } }
 }

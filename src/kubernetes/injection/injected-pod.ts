@@ -13,8 +13,9 @@ import { upstreamVariables } from './upstream-annotation.ts'
 
 /** Ports of a pod's sidecars; a second service has the next one of each. */
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
-/** Envoy's user, whose connections are not led back to it; and the one that prepares a pod where that needs no rights. */
-const PROXY_USER = 5995
+/** Envoy's user, whose connections are not redirected. */
+export const PROXY_USER = 5995
+/** The user of the init container where it needs no privileges. */
 const INIT_USER = 5996
 /** The container that prepares a pod. */
 export const INIT_CONTAINER = 'consul-connect-inject-init'

@@ -17,7 +17,7 @@ export interface Container {
   readonly ports?: readonly { readonly name?: string; readonly containerPort: number }[]
   readonly env?: readonly object[]
   readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string; readonly readOnly?: boolean }[]
-  readonly securityContext?: object
+  readonly securityContext?: { readonly runAsUser?: number; readonly [field: string]: unknown }
   readonly restartPolicy?: string
   readonly lifecycle?: { readonly preStop?: object; readonly postStart?: object }
   readonly livenessProbe?: Probe
@@ -31,6 +31,7 @@ export interface InjectablePod extends Pod {
   readonly spec: NonNullable<Pod['spec']> & {
     readonly containers: readonly Container[]
     readonly initContainers?: readonly Container[]
+    readonly ephemeralContainers?: readonly Container[]
     readonly serviceAccountName?: string
     readonly securityContext?: { readonly runAsUser?: number }
     readonly hostNetwork?: boolean

@@ -1,0 +1,30 @@
+/**
+ * Rejects application containers that run as Envoy's user. The redirection rules exempt that user, so their outbound connections
+ * would bypass the proxy. Admission sees only `runAsUser`, not the USER of an image. Pure.
+ */
+import { kubernetesError } from '../errors.ts'
+import { MARKS } from './annotations.ts'
+import { PROXY_USER } from './injected-pod.ts'
+import type { Container, InjectablePod } from './pods.ts'
+
+/** A pod with transparent proxy has one service, so its sidecar's name has no suffix. */
+const SIDECAR = 'envoy-sidecar'
+
+/**
+ * Checks the containers of an injected pod.
+ *
+ * @param containers - by default all that a new pod has
+ * @throws POD_RUNS_AS_PROXY
+ */
+export function checkUsers(
+  { metadata, spec }: InjectablePod,
+  containers: readonly Container[] = [...(spec.initContainers ?? []), ...spec.containers],
+): void {
+  if (metadata.annotations?.[MARKS.transparentProxyStatus] !== 'enabled') return
+  for (const { name, securityContext } of containers) {
+    const own = securityContext?.runAsUser
+    if (name === SIDECAR || (own ?? spec.securityContext?.runAsUser) !== PROXY_USER) continue
+    const field = own === undefined ? "the pod's securityContext.runAsUser" : 'its securityContext.runAsUser'
+    throw kubernetesError('POD_RUNS_AS_PROXY', { container: name, user: PROXY_USER, field })
+  }
+}
