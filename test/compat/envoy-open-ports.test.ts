@@ -2,11 +2,16 @@
  * What a real Envoy shows without the mesh: health checks of an application that speaks TLS alone, and its metrics with Envoy's own.
  */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { promisify } from 'node:util'
 import { systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import { freePorts } from '#local'
@@ -20,6 +25,9 @@ const bed = new TestBed()
 const servers: Server[] = []
 let exposed = 0
 let shown = 0
+let ready = 0
+const folder = mkdtempSync(join(tmpdir(), 'envoy-admin-'))
+const adminSocket = join(folder, 'admin.sock')
 
 async function listening(server: Server): Promise<number> {
   servers.push(server)
@@ -35,7 +43,8 @@ async function ask(port: number, path: string): Promise<string> {
 
 before(async () => {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...more] = await freePorts(10)
-  const [inbound = 0, admin = 0] = more
+  const [inbound = 0] = more
+  ready = more[1] ?? 0
   exposed = more[2] ?? 0
   shown = more[3] ?? 0
   const datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
@@ -58,11 +67,12 @@ before(async () => {
   const body = { Name: 'api', Address: LOOPBACK, Port, Connect: { SidecarService: { Port: inbound, Proxy: proxy } } }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
   const words = ['connect', 'envoy', '-sidecar-for', 'api', '-envoy-binary', OLD_ENVOY]
-  const at = ['-http-addr', `${LOOPBACK}:${http}`, '-admin-bind', `${LOOPBACK}:${admin}`]
+  const at = ['-http-addr', `${LOOPBACK}:${http}`, '-admin-bind', `unix://${adminSocket}`]
+  const probed = ['-envoy-ready-bind-address', LOOPBACK, '-envoy-ready-bind-port', String(ready)]
   const url = `http://${LOOPBACK}:${metrics}/prom?all=1`
   const shows = ['-prometheus-scrape-path', '/all', '-prometheus-service-metrics-url', url]
   const log = ['--', '--concurrency', '1', '--log-level', 'warning']
-  const envoy = bed.programs.start('Envoy', [HANSE, ...words, ...at, ...shows, ...log])
+  const envoy = bed.programs.start('Envoy', [HANSE, ...words, ...at, ...probed, ...shows, ...log])
   await eventually('Envoy shows its metrics', async () => {
     assert.ok(envoy.running, envoy.output)
     assert.match(await ask(shown, '/all'), /^200 /)
@@ -72,6 +82,7 @@ before(async () => {
 after(async () => {
   for (const server of servers) server.close()
   await bed.stop()
+  rmSync(folder, { recursive: true })
 })
 
 test('an exposed path of an application that speaks TLS alone is asked without it', async () => {
@@ -89,4 +100,16 @@ test("the application's metrics are shown with those of Envoy, which go on witho
   const own = await ask(shown, '/all')
   assert.match(own, /^envoy_server_uptime\{/m)
   assert.match(own, /^# the application answers 503 to the question for its metrics$/m)
+})
+
+test("an admin interface on a Unix socket is for Envoy's user alone, and serves the probe and the troubleshoot commands", async () => {
+  assert.equal(statSync(adminSocket).mode & 0o777, 0o600)
+  await eventually('Envoy is ready', async () => assert.equal(await ask(ready, '/ready'), '200 LIVE\n'))
+  assert.match(await ask(ready, '/config_dump'), /^404/)
+  const { stdout } = await promisify(execFile)(HANSE, [
+    'troubleshoot',
+    'upstreams',
+    `-envoy-admin-endpoint=unix://${adminSocket}`,
+  ])
+  assert.match(stdout, /Upstreams/)
 })

@@ -134,3 +134,47 @@ test("a gateway's Envoy in the network of its node claims no socket for hot rest
   const objects = await render({ meshGateway: { enabled: true, hostNetwork: true } })
   assert.match(JSON.stringify(objects), /"command":\["envoy",[^\]]*"--disable-hot-restart"/)
 })
+
+test("only a gateway's Envoy in the network of its node has its admin interface on a Unix socket", async () => {
+  const sockets = async (hostNetwork: boolean) =>
+    JSON.stringify(
+      await render({ meshGateway: { enabled: true, hostNetwork }, ingressGateways: { enabled: true } }),
+    ).match(/-admin-socket=[^"]*/g)
+  assert.deepEqual(await sockets(true), ['-admin-socket=/tmp/envoy-admin.sock'])
+  assert.equal(await sockets(false), null)
+})
+
+interface PodWebhook {
+  readonly namespaceSelector: {
+    readonly matchExpressions: readonly { readonly operator: string; readonly values?: readonly string[] }[]
+  }
+  readonly objectSelector?: object
+  readonly matchConditions?: readonly { readonly name: string }[]
+}
+
+async function podWebhooks(values: object, version = '1.28.0'): Promise<readonly PodWebhook[]> {
+  const objects = await render({ connectInject: { enabled: true, ...values } }, [`--kube-version=${version}`])
+  const found = objects.find(({ kind }) => kind === 'MutatingWebhookConfiguration')
+  return (found as Rendered & { readonly webhooks: readonly PodWebhook[] }).webhooks
+}
+
+test('pods of namespaces that cannot join the mesh are not sent to the webhook', async () => {
+  const selected = async (values: object) =>
+    (await podWebhooks(values, '1.25.0')).map(({ namespaceSelector }) =>
+      ['kube-system', 'mesh', 'shop', 'storage'].filter((namespace) =>
+        namespaceSelector.matchExpressions.every(
+          ({ operator, values = [] }) => values.includes(namespace) === (operator !== 'NotIn'),
+        ),
+      ),
+    )
+  assert.deepEqual(await selected({ k8sDenyNamespaces: ['storage'] }), [['shop'], ['mesh'], ['mesh', 'shop']])
+  assert.deepEqual(await selected({ k8sAllowNamespaces: ['shop', 'no name'] }), [['shop'], [], ['shop']])
+  assert.deepEqual(await selected({ k8sAllowNamespaces: [] }), [[], [], []])
+})
+
+test("with injection by default, pods that opt out and those of the release's namespace that do not ask skip the webhook", async () => {
+  const [others, own] = await podWebhooks({ default: true })
+  assert.equal(others?.matchConditions?.at(-1)?.name, 'does-not-opt-out')
+  assert.equal(own?.matchConditions?.at(-1)?.name, 'asks-for-it')
+  assert.deepEqual(own?.objectSelector, { matchExpressions: [{ key: 'app', operator: 'NotIn', values: ['consul'] }] })
+})

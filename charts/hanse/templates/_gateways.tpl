@@ -170,6 +170,10 @@ pods have in common with those of mesh gateways.
     - -pod-uid=$(POD_UID)
     - -node=$(NODE_NAME)
     - -folder=/consul/{{ $component }}
+    {{- if and (eq $component "mesh-gateway") $root.Values.meshGateway.hostNetwork }}
+    # Envoy's admin interface has no authentication, and 127.0.0.1 is that of the node.
+    - -admin-socket=/tmp/envoy-admin.sock
+    {{- end }}
     - -http-addr={{ include "hanse.apiScheme" $root }}://{{ $servers }}:{{ include "hanse.apiPort" $root }}
     - -grpc-addr={{ ternary "https" "http" $global.tls.enabled }}://{{ $servers }}:8502
     {{- if $global.acls.manageSystemACLs }}

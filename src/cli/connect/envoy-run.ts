@@ -14,6 +14,7 @@ import { findProxy, ProxyService, type Wanted } from './registered-proxy.ts'
 import { xdsServer } from './xds-server.ts'
 
 const ADMIN: HostPort = { host: '127.0.0.1', port: 19_000 }
+const MAX_SOCKET_PATH_BYTES = 107
 const METRICS_PATH = '/metrics'
 /** Gateways for callers outside of the mesh, whose load balancers ask whether they are ready. */
 const ASKED_BY_BALANCERS: ReadonlySet<string> = new Set(['ingress-gateway', 'api-gateway'])
@@ -61,7 +62,7 @@ async function makeBootstrap(
     datacenter: proxy.Datacenter,
     ...(node === undefined ? {} : { node }),
     server: await xdsServer(context, agent, http, proxy.Datacenter),
-    admin: localAddress(addressFlag(flags, 'admin-bind', ADMIN)),
+    admin: adminAddress(flags),
     ...(adminLog === undefined ? {} : { adminLog }),
     ...(ready === undefined ? {} : { ready }),
     answersLifecycle: flags.bool('answer-lifecycle'),
@@ -91,8 +92,23 @@ function serviceMetrics(flags: Flags) {
   return { at: { host, port: Number(url.port) || 80 }, path: `${url.pathname}${url.search}` }
 }
 
-/** Envoy looks up no name where it listens. */
-const localAddress = ({ host, port }: HostPort): HostPort => ({ host: host === 'localhost' ? ADMIN.host : host, port })
+/** The address of the admin interface, or the path of its Unix socket. @throws FLAG_VALUE */
+function adminAddress(flags: Flags): HostPort | string {
+  const flag = 'admin-bind'
+  const value = flags.string(flag) ?? ''
+  if (value.startsWith('unix://')) {
+    const path = value.slice('unix://'.length)
+    if (path.startsWith('/') && Buffer.byteLength(path) <= MAX_SOCKET_PATH_BYTES) return path
+    throw cliError('FLAG_VALUE', {
+      flag,
+      value,
+      wanted: `unix:// and an absolute path of at most ${MAX_SOCKET_PATH_BYTES} bytes`,
+    })
+  }
+  const { host, port } = addressFlag(flags, flag, ADMIN)
+  // Envoy resolves no name for a listener.
+  return { host: host === 'localhost' ? ADMIN.host : host, port }
+}
 
 /** The proxy as it is registered; without what is configured for it, where nobody is to be asked. */
 async function proxyOf(flags: Flags, agent: AgentApi, wanted: Wanted): Promise<ProxyService> {

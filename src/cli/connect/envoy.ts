@@ -49,7 +49,11 @@ What is configured for its start (\`envoy_…\` keys in proxy-defaults, or in th
       help: 'With -register: how long it may fail until it leaves the catalog; default 6h',
     },
     bootstrap: { kind: 'bool', help: 'Print what Envoy would be started with, the token among it, and start nothing' },
-    'admin-bind': { kind: 'string', value: 'host:port', help: 'Envoy’s own interface, default localhost:19000' },
+    'admin-bind': {
+      kind: 'string',
+      value: 'host:port',
+      help: 'Envoy’s admin interface, default localhost:19000; or a Unix socket, as unix:///path',
+    },
     'admin-access-log-path': {
       kind: 'string',
       value: 'file',

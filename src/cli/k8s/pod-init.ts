@@ -70,6 +70,11 @@ started with, and leads the pod's connections to them. The admission webhook sta
     },
     'proxy-uid': { kind: 'string', value: 'user', help: 'User of Envoy: all other connections are led to it' },
     ipv6: { kind: 'bool', help: 'As of connect redirect-traffic' },
+    'admin-socket': {
+      kind: 'string',
+      value: 'path',
+      help: 'Unix socket for the admin interface of a gateway’s Envoy, instead of a port',
+    },
     'answer-lifecycle': { kind: 'bool', help: 'As of connect envoy' },
     'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'As of connect envoy' },
     'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'As of connect envoy' },
@@ -117,7 +122,9 @@ started with, and leads the pod's connections to them. The admission webhook sta
         // The kubelet probes the pod's primary IP, which is the registered one.
         const all = isIPv6(Address) ? '::' : '0.0.0.0'
         const ready = ['-envoy-ready-bind-address', all, '-envoy-ready-bind-port', String(READY_PORT + index)]
-        const admin = ['-admin-bind', `127.0.0.1:${ADMIN_PORT + index}`, '-grpc-addr', required('grpc-addr')]
+        const socket = isGateway ? flags.string('admin-socket') : undefined
+        const adminBind = socket === undefined ? `127.0.0.1:${ADMIN_PORT + index}` : `unix://${socket}`
+        const admin = ['-admin-bind', adminBind, '-grpc-addr', required('grpc-addr')]
         const metrics = METRICS.flatMap((flag) => (flags.has(flag) ? [`-${flag}`, required(flag)] : []))
         const lifecycle = flags.bool('answer-lifecycle') ? ['-answer-lifecycle'] : []
         const words = ['-bootstrap', '-proxy-id', ID, ...common, ...ready, ...lifecycle, ...admin, ...metrics]

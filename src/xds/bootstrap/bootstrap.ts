@@ -38,7 +38,8 @@ export interface BootstrapOptions {
   /** The node that it is registered on, where that is not the server's own. */
   readonly node?: string
   readonly server: XdsServer
-  readonly admin: HostPort
+  /** The address of the admin interface, or the path of a Unix socket, which only Envoy's user can open. */
+  readonly admin: HostPort | string
   /** Where requests to `admin` are logged; otherwise as `accessLogs` says. */
   readonly adminLog?: string
   /** Where it says whether it is ready. */
@@ -87,7 +88,7 @@ export function bootstrapOf(options: BootstrapOptions): Bootstrap {
   return {
     admin: {
       access_log: adminLog(options),
-      address: addressAt(admin),
+      address: typeof admin === 'string' ? { pipe: { path: admin, mode: 0o600 } } : addressAt(admin),
     },
     node: {
       cluster: service,
@@ -181,13 +182,15 @@ function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, s
   ]
 }
 
+const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : addressAt(at))
+
 /** The clusters on this machine that listeners lead to. */
 function ownClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
   const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
   return [
-    ...[clusterAt(ADMIN, addressAt(admin), own), clusterAt(METRICS, addressAt(backend), own)].filter(({ name = '' }) =>
+    ...[clusterAt(ADMIN, endpointAt(admin), own), clusterAt(METRICS, addressAt(backend), own)].filter(({ name = '' }) =>
       wanted.has(name),
     ),
     ...(service === undefined ? [] : [clusterAt(SERVICE_METRICS, addressAt(service.at), own)]),
@@ -200,8 +203,7 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
 }
 
 function serverCluster({ at, tls }: XdsServer): Cluster {
-  const address = typeof at === 'string' ? { pipe: { path: at } } : addressAt(at)
-  return clusterAt(SERVER, address, {
+  return clusterAt(SERVER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),
