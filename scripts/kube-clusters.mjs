@@ -16,8 +16,13 @@ const ENVOY = 'envoyproxy/envoy:v1.40.2'
 /** The long form of the tests also has a second secondary. */
 const NAMES = process.env.HANSE_LONG === '1' ? ['dc1', 'dc2', 'dc3'] : ['dc1', 'dc2']
 
-/** Tests that need the harness: they cut clusters off, make further ones, or follow a page that is beside it. */
-const OF_THE_HARNESS = ['test/kube/changes.test.ts', 'test/kube/guide.test.ts', 'test/kube/login.test.ts']
+/** Tests that need the harness: they cut clusters off, make further ones, run its CoreDNS, or follow a page that is beside it. */
+const OF_THE_HARNESS = [
+  'test/kube/changes.test.ts',
+  'test/kube/guide.test.ts',
+  'test/kube/login.test.ts',
+  'test/kube/coredns.test.ts',
+]
 
 /** Tests that leave the other clusters to others of their kind. The longest come first, so that none is left to run alone. */
 export const OF_ONE_CLUSTER = [
@@ -29,6 +34,7 @@ export const OF_ONE_CLUSTER = [
   'strict-namespace',
   'login',
   'rendering',
+  'coredns',
 ].map((name) => `test/kube/${name}.test.ts`)
 
 export function harnessFolder() {

@@ -6,9 +6,9 @@ import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s dns',
-  help: `Makes the cluster's own DNS (CoreDNS or kube-dns) ask the datacenter for names such as api.virtual.dc2.consul. It goes on
-answering with what it knows while no server can be asked. It may take a minute until CoreDNS has seen the change. \`hanse k8s
-uninstall\` takes it back.`,
+  help: `Makes the cluster's own DNS (CoreDNS or kube-dns) ask the datacenter for names such as api.virtual.dc2.consul. CoreDNS serves
+stale answers only while no server responds, and may take a minute to load the change. The command fails if another block has the
+domain, or if NodeLocal DNSCache keeps the queries from CoreDNS. \`hanse k8s uninstall\` takes it back.`,
   flags: CLUSTER_FLAGS,
   async run(context) {
     const { forwardNames } = await import('#kubernetes')

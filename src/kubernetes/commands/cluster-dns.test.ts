@@ -3,7 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { corefileWith, corefileWithout } from './cluster-dns.ts'
+import {
+  corefileWith,
+  corefileWithout,
+  forgetDomain,
+  forwardDomain,
+  forwardingProblem,
+  isForwarded,
+} from './cluster-dns.ts'
 
 const COREFILE = `.:53 {
     errors
@@ -32,9 +39,143 @@ test('corefileWith() leaves blocks of other domains, and those of other datacent
 })
 
 test('corefileWith() does not write beside a block for the domain that somebody else has made', () => {
-  for (const line of ['consul {', 'consul:53 {', 'example.org consul.:53 {', 'dns://consul, other {']) {
+  for (const line of [
+    'consul {',
+    'consul:53 {',
+    'example.org consul.:53 {',
+    'dns://consul, other {',
+    '  consul {',
+    'CONSUL:53 {',
+    '"consul" {',
+    'consul,\n  other {',
+    'consul:{$PORT} {',
+  ]) {
     const corefile = `${COREFILE}${line}\n    forward . 10.0.0.3\n}\n`
     assert.throws(() => corefileWith(corefile, HERE), { code: 'DNS_TAKEN' }, line)
   }
   assert.doesNotThrow(() => corefileWith(`${COREFILE}my.consul {\n    forward . 10.0.0.3\n}\n`, HERE))
+})
+
+const FOREIGN = 'consul:53 {\n    forward . 10.0.0.8\n}\n'
+const MANAGED = `${COREFILE}import /etc/coredns/custom/*.server\n`
+/** As the first release wrote it. */
+const EARLIER = corefileWith('', HERE).replace(' verify', '')
+
+type Data = Record<string, string>
+
+/** The ConfigMaps of kube-system, and a kubectl that applies merge patches to them. */
+function cluster(maps: Record<string, Data>, coreDnsPod?: object) {
+  const annotations: Record<string, Data> = {}
+  const merged = (into: Data = {}, patch: Record<string, string | null> = {}): Data =>
+    Object.fromEntries(
+      Object.entries({ ...into, ...patch }).flatMap(([key, text]) => (text === null ? [] : [[key, text]])),
+    )
+  return {
+    maps,
+    get: async <T>([kind, name = '']: readonly string[]) => {
+      if (kind === 'deployment') return (coreDnsPod && { spec: { template: { spec: coreDnsPod } } }) as T | undefined
+      return (maps[name] && { metadata: { annotations: annotations[name] }, data: maps[name] }) as T | undefined
+    },
+    kubectl: async ([verb, , name = '', ...rest]: readonly string[]) => {
+      const { metadata, data } = verb === 'patch' ? JSON.parse(rest.at(-1) ?? '') : { metadata: {}, data: {} }
+      maps[name] = merged(maps[name], data)
+      annotations[name] = merged(annotations[name], metadata.annotations)
+      return ''
+    },
+  }
+}
+
+test('the block listens where the root zone does', () => {
+  const corefile = corefileWith('.:1053 {\n    bind 10.0.0.1 # the node\n}\n', HERE)
+  assert.match(corefile, /^consul:1053 \{\n.*\n {4}bind 10\.0\.0\.1\n/m)
+})
+
+test('nothing is written where the domain has another owner, or where the result would not load', async () => {
+  const mounts = { containers: [], volumes: [{ configMap: { name: 'extra' } }] }
+  const cases: readonly (readonly [string, Record<string, Data>, string?])[] = [
+    ['DNS_TAKEN', { coredns: { Corefile: MANAGED }, 'coredns-custom': { 'mine.server': FOREIGN } }],
+    ['DNS_TAKEN', { coredns: { Corefile: MANAGED + FOREIGN } }],
+    ['DNS_TAKEN', { coredns: { Corefile: `${COREFILE}import *.conf\n`, 'mine.conf': FOREIGN } }],
+    ['DNS_TAKEN', { coredns: { Corefile: `${COREFILE}import /extra/*\n` }, extra: { mine: FOREIGN } }],
+    ['DNS_TAKEN', { 'kube-dns': { stubDomains: '{"consul":["10.0.0.8"]}' } }],
+    ['DNS_TAKEN', { coredns: { Corefile: COREFILE } }, 'cluster.local'],
+    ['DNS_UNSAFE', { coredns: { Corefile: COREFILE } }, 'consul {'],
+    ['DNS_UNSAFE', { coredns: { Corefile: '.:53\nerrors\n' } }],
+    ['DNS_UNSAFE', { 'kube-dns': { stubDomains: '[' } }],
+  ]
+  for (const [code, maps, domain = 'consul'] of cases) {
+    const tools = cluster(structuredClone(maps), mounts)
+    await assert.rejects(forwardDomain({ ...HERE, domain }, tools), { code }, JSON.stringify(maps))
+    assert.equal(await forgetDomain(domain, tools, HERE.address), false)
+    assert.deepEqual(tools.maps, maps)
+  }
+})
+
+test('on each of the three ways the domain is written once, moves with the Service, and is removed without a trace', async () => {
+  const ways: readonly Record<string, Data>[] = [
+    { coredns: { Corefile: COREFILE } },
+    { coredns: { Corefile: MANAGED }, 'coredns-custom': { 'mine.server': 'example.org {\n}\n', unused: FOREIGN } },
+    { 'kube-dns': { stubDomains: '{"example.org":["10.0.0.8"]}' } },
+  ]
+  for (const maps of ways) {
+    const tools = cluster(structuredClone(maps))
+    assert.deepEqual([await forwardDomain(HERE, tools), await forwardDomain(HERE, tools)], [true, false])
+    const moved = { ...HERE, address: '10.0.0.10' }
+    assert.equal(await isForwarded(moved, tools), false)
+    await forwardDomain(moved, tools)
+    assert.equal(await isForwarded(moved, tools), true)
+    assert.equal(await forgetDomain('consul', tools), true)
+    assert.deepEqual(tools.maps, maps)
+  }
+})
+
+test('what an earlier release wrote is reported, updated and removed', async () => {
+  const plain = cluster({ coredns: { Corefile: COREFILE + EARLIER } })
+  assert.match((await forwardingProblem(HERE, plain))?.text ?? '', /outdated/)
+  await forwardDomain(HERE, plain)
+  assert.equal(plain.maps['coredns']?.['Corefile'], corefileWith(COREFILE, HERE))
+  // The import came later: two blocks for the zone would stop CoreDNS.
+  const managed = cluster({ coredns: { Corefile: MANAGED + EARLIER } })
+  await forwardDomain(HERE, managed)
+  assert.deepEqual(managed.maps, {
+    coredns: { Corefile: MANAGED },
+    'coredns-custom': { 'hanse-consul.server': corefileWith('', HERE) },
+  })
+  const kubeDns = cluster({ 'kube-dns': { stubDomains: '{"consul":["10.0.0.9"]}' } })
+  assert.equal(await forgetDomain('consul', kubeDns, HERE.address), true)
+})
+
+test("a user's block between the marks stays, and one behind them does not make the block outdated", () => {
+  const mine = 'example.org {\n}\n'
+  assert.equal(corefileWithout(EARLIER.replace('# hanse: end', `${mine}# hanse: end`), 'consul'), mine)
+  const followed = corefileWith(COREFILE, HERE) + mine
+  assert.equal(corefileWith(followed, HERE), followed)
+})
+
+test('a CoreDNS that cannot verify stale answers serves none', async () => {
+  for (const [version, stale] of [
+    ['1.8.7-eksbuild.1', undefined],
+    ['1.12.2', 'serve_stale 24h verify'],
+  ]) {
+    const tools = cluster(
+      { coredns: { Corefile: COREFILE } },
+      { containers: [{ image: `registry:5000/coredns:v${version}` }] },
+    )
+    await forwardDomain(HERE, tools)
+    assert.equal(/serve_stale.*/.exec(tools.maps['coredns']?.['Corefile'] ?? '')?.[0], stale)
+  }
+})
+
+test('a NodeLocal DNSCache that keeps queries from the datacenter is reported', async () => {
+  const block = (zone: string, to: string) => `${zone}:53 {\n    forward . ${to} {\n        force_tcp\n    }\n}\n`
+  const cache = (more: string) => ({ Corefile: block('cluster.local', '10.0.0.10') + more })
+  const usual = block('.', '__PILLAR__UPSTREAM__SERVERS__')
+  const bypassed = cluster({ coredns: { Corefile: COREFILE }, 'node-local-dns': cache(usual) })
+  await assert.rejects(forwardDomain(HERE, bypassed), { code: 'DNS_NODE_LOCAL' })
+  assert.match((await forwardingProblem(HERE, bypassed))?.text ?? '', /NodeLocal DNSCache/)
+  for (const more of [usual + block('consul', HERE.address), block('.', '10.0.0.10')]) {
+    bypassed.maps['node-local-dns'] = cache(more)
+    assert.equal(await isForwarded(HERE, bypassed), true)
+  }
+  assert.equal(await forwardDomain(HERE, cluster({ 'kube-dns': {}, 'node-local-dns': cache(usual) })), true)
 })

@@ -1,144 +1,268 @@
 /**
- * Lets the DNS of a cluster ask a datacenter for the names of its domain, so that every pod can use them.
+ * Makes the DNS of a cluster forward the domain of a datacenter to its servers, so that every pod can resolve its names.
  *
- * CoreDNS keeps answering with what it knows while no server can be asked. Where a provider manages its configuration, ours goes to
- * the place that is left for users. kube-dns, which some have in its stead, has a list of domains.
+ * There are three ways: the Corefile of CoreDNS; the ConfigMap `coredns-custom`, where a provider manages the Corefile; and the
+ * stub domains of kube-dns. All pods depend on this configuration, so a change that may break it is rejected.
  */
 import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
+import { corefileWith, corefileWithout, type ForwardedDomain } from './coredns-block.ts'
+import { argumentsOf, blockFor, matchesFile, parseCorefile, zoneOf } from './corefile.ts'
 import { installedRelease } from './releases.ts'
 
+export { corefileWith, corefileWithout, type ForwardedDomain }
+
 const NAMESPACE = 'kube-system'
-/** Where some providers let users add to the configuration of CoreDNS, which they write anew themselves. */
-const OWN_FILES = /^\s*import\s+\S*custom\/\*\.server\s*$/m
-/** For how long an answer counts, and for how long it is given while nobody can be asked. */
-const FRESH_SECONDS = 10
-const STALE = '24h'
+const CUSTOM = 'coredns-custom'
+/** The ConfigMap of NodeLocal DNSCache, as the Kubernetes addon and as Kubespray name it. */
+const NODE_LOCAL = ['node-local-dns', 'nodelocaldns']
+/** On the ConfigMap of kube-dns, whose JSON has no comments: the stub domains that this program has written. */
+const WRITTEN = 'hanse/stub-domains'
+
+type Tools = Pick<ClusterTools, 'get' | 'kubectl'>
 
 interface ConfigMap {
+  readonly metadata?: { readonly resourceVersion?: string; readonly annotations?: Readonly<Record<string, string>> }
   readonly data?: Readonly<Record<string, string>>
 }
 
-/** What a domain is asked at. */
-export interface ForwardedDomain {
-  readonly domain: string
-  readonly address: string
-}
-
-/** The configuration that CoreDNS needs for a domain, between marks by which it is found again. */
-function serverBlock({ domain, address }: ForwardedDomain): string {
-  return `${markOf(domain)}
-${domain}:53 {
-    errors
-    cache ${FRESH_SECONDS} {
-        serve_stale ${STALE}
+interface Deployment {
+  readonly spec?: {
+    readonly template: {
+      readonly spec: {
+        readonly containers: readonly { readonly image: string }[]
+        readonly volumes?: readonly { readonly configMap?: { readonly name: string } }[]
+      }
     }
-    forward . ${address}
-}
-${endOf(domain)}
-`
-}
-const markOf = (domain: string): string => `# hanse: names of "${domain}"`
-const endOf = (domain: string): string => `# hanse: end of "${domain}"`
-
-/** A Corefile without what this program has written for a domain. */
-export function corefileWithout(corefile: string, domain: string): string {
-  const [from, to] = [corefile.indexOf(markOf(domain)), corefile.indexOf(endOf(domain))]
-  return from < 0 || to < from ? corefile : corefile.slice(0, from) + corefile.slice(to + endOf(domain).length + 1)
+  }
 }
 
-/** The domains that a Corefile has blocks for: `example.org:53, dns://consul {`. */
-const zonesOf = (corefile: string): readonly string[] =>
-  [...corefile.matchAll(/^([^\s#{}][^#{}\n]*)\{/gm)].flatMap(([, zones = '']) =>
-    zones.split(/[\s,]+/).map((zone) => zone.replace(/^\w+:\/\//, '').replace(/\.?(:\d+)?$/, '')),
-  )
-
-/** A Corefile that forwards a domain. @throws DNS_TAKEN where somebody else has written something for it */
-export function corefileWith(corefile: string, forwarded: ForwardedDomain): string {
-  const others = corefileWithout(corefile, forwarded.domain)
-  if (zonesOf(others).includes(forwarded.domain)) throw kubernetesError('DNS_TAKEN', { domain: forwarded.domain })
-  return `${others}${others === '' || others.endsWith('\n') ? '' : '\n'}${serverBlock(forwarded)}`
-}
-
-/** A key of a ConfigMap that holds what the cluster's DNS does with a domain. */
-interface Place {
+/** A key of a ConfigMap. */
+interface File {
   readonly configMap: string
   readonly key: string
-  /** Undefined where it is not there yet. */
-  readonly text: string | undefined
-  readonly isThere: boolean
-  readonly with: (forwarded: ForwardedDomain) => string
-  /** Null takes the key away. */
-  readonly without: () => string | null
+  /** Undefined where the ConfigMap does not exist. */
+  readonly read: ConfigMap | undefined
 }
 
-/** Finds the place for a domain; undefined where the cluster has another DNS. */
-async function placeOf(domain: string, tools: ClusterTools): Promise<Place | undefined> {
-  const read = (name: string) => tools.get<ConfigMap>(['configmap', name, '--namespace', NAMESPACE])
-  const corefile = (await read('coredns'))?.data?.['Corefile']
-  if (corefile !== undefined && OWN_FILES.test(corefile)) {
-    const [configMap, key] = ['coredns-custom', `hanse-${domain}.server`]
-    const custom = await read(configMap)
-    const own = { configMap, key, text: custom?.data?.[key], isThere: custom !== undefined }
-    return { ...own, with: serverBlock, without: () => null }
-  }
-  if (corefile !== undefined) {
-    return {
-      ...{ configMap: 'coredns', key: 'Corefile', text: corefile, isThere: true },
-      with: (forwarded) => corefileWith(corefile, forwarded),
-      without: () => corefileWithout(corefile, domain),
-    }
-  }
-  const kubeDns = await read('kube-dns')
-  if (kubeDns === undefined) return undefined
-  const text = kubeDns.data?.['stubDomains']
-  const { [domain]: _, ...others }: Readonly<Record<string, unknown>> = JSON.parse(text || '{}')
-  return {
-    ...{ configMap: 'kube-dns', key: 'stubDomains', text, isThere: true },
-    with: ({ address }) => JSON.stringify({ ...others, [domain]: [address] }),
-    without: () => (text === undefined ? null : JSON.stringify(others)),
-  }
+/** New content for a key; null deletes it. */
+interface Edit extends File {
+  readonly text: string | null
+  readonly annotations?: Readonly<Record<string, string | null>>
 }
 
-async function write(place: Place, text: string | null, tools: ClusterTools): Promise<boolean> {
-  if ((place.text ?? null) === text) return false
-  const own = ['configmap', place.configMap, '--namespace', NAMESPACE]
-  if (!place.isThere) await tools.kubectl(['create', ...own])
-  await tools.kubectl(['patch', ...own, '--type', 'merge', '--patch', JSON.stringify({ data: { [place.key]: text } })])
-  return true
+const textOf = ({ read, key }: File): string | undefined => read?.data?.[key]
+const isChange = (edit: Edit): boolean => (textOf(edit) ?? null) !== edit.text
+const customKey = (domain: string): string => `hanse-${domain}.server`
+
+async function fileOf(configMap: string, key: string, tools: Tools): Promise<File> {
+  return { configMap, key, read: await tools.get<ConfigMap>(['configmap', configMap, '--namespace', NAMESPACE]) }
+}
+
+function withoutBlock(file: File, domain: string): Edit {
+  const before = textOf(file)
+  if (before === undefined) return { ...file, text: null }
+  const text = corefileWithout(before, domain)
+  return { ...file, text: text === '' && file.configMap === CUSTOM ? null : text }
+}
+
+/** `serve_stale … verify` is safe from CoreDNS 1.9.3 on. An image without a version in its tag is taken for a recent one. */
+function canVerify(image: string): boolean {
+  const [, minor = '99', patch = '0'] = /coredns[^:]*:v?1\.(\d+)\.(\d+)/.exec(image) ?? []
+  return Number(minor) > 9 || (Number(minor) === 9 && Number(patch) >= 3)
+}
+
+/** The edits for CoreDNS. A removal comes first, so that CoreDNS never loads the zone twice. */
+async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
+  const { domain } = forwarded
+  const imports = parseCorefile(textOf(main) ?? '')?.imports ?? []
+  const custom = await fileOf(CUSTOM, customKey(domain), tools)
+  const isManaged = imports.some((pattern) => pattern.endsWith('custom/*.server'))
+  const [target, other] = isManaged ? [custom, main] : [main, custom]
+  // A user who may edit the ConfigMap need not be allowed to read the Deployment.
+  const deployment = await tools
+    .get<Deployment>(['deployment', 'coredns', '--namespace', NAMESPACE])
+    .catch(() => undefined)
+  const { containers = [], volumes = [] } = deployment?.spec?.template.spec ?? {}
+  const mounted = volumes
+    .flatMap(({ configMap }) => configMap?.name ?? [])
+    .filter((name) => name !== CUSTOM && name !== main.configMap)
+  const maps = [main, custom, ...(await Promise.all(mounted.map((name) => fileOf(name, '', tools))))]
+  const imported = maps
+    .flatMap((map) => Object.keys(map.read?.data ?? {}).map((key) => ({ ...map, key })))
+    .filter(({ key }) => key !== main.key && imports.some((pattern) => matchesFile(pattern, key)))
+  const isSame = (left: File, right: File) => left.configMap === right.configMap && left.key === right.key
+  const removal = withoutBlock(other, domain)
+  const otherBlocks = [main, ...imported].flatMap((file) => {
+    if (isSame(file, target)) return []
+    const parsed = parseCorefile((isSame(file, other) ? removal.text : textOf(file)) ?? '')
+    if (parsed !== undefined) return parsed.blocks
+    const reason = `key "${file.key}" of ConfigMap "${file.configMap}" has missing or unbalanced braces`
+    throw kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
+  })
+  const context = {
+    configMap: target.configMap,
+    otherBlocks,
+    canVerify: containers.every(({ image }) => canVerify(image)),
+  }
+  return [removal, { ...target, text: corefileWith(textOf(target) ?? '', forwarded, context) }]
+}
+
+/** @returns undefined for text that is no JSON object */
+function objectIn(text: string | undefined): Readonly<Record<string, unknown>> | undefined {
+  try {
+    const value = JSON.parse(text || '{}')
+    return typeof value === 'object' && !Array.isArray(value) ? (value ?? undefined) : undefined
+  } catch {
+    return undefined
+  }
 }
 
 /**
- * Makes the cluster's DNS forward a domain.
+ * The stub domains of kube-dns, with that of a domain set apart.
+ *
+ * @param address - of the release's DNS Service: earlier releases left no annotation, and their entry is known by it alone
+ */
+function stubDomainsOf(file: File, domain: string, address: string | undefined) {
+  const all = objectIn(textOf(file))
+  if (all === undefined) return undefined
+  const { [domain]: stub, ...others } = all
+  const { [domain]: recorded, ...written } = objectIn(file.read?.metadata?.annotations?.[WRITTEN]) ?? {}
+  const isOurs = Array.isArray(stub) && stub.length === 1 && [recorded, address].includes(stub[0])
+  const isTaken = Object.keys(isOurs ? others : all).some((name) => zoneOf(name) === zoneOf(domain))
+  return { all, others, written, isOurs, isTaken }
+}
+
+/** @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE */
+async function editsFor(forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
+  const { domain, address } = forwarded
+  const main = await fileOf('coredns', 'Corefile', tools)
+  if (textOf(main) !== undefined) return coreDnsEdits(main, forwarded, tools)
+  const file = await fileOf('kube-dns', 'stubDomains', tools)
+  if (file.read === undefined) throw kubernetesError('DNS_UNKNOWN', forwarded)
+  const stubs = stubDomainsOf(file, domain, address)
+  const reason = 'stubDomains of ConfigMap "kube-dns" is no JSON object'
+  if (stubs === undefined) throw kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
+  if (stubs.isTaken) throw kubernetesError('DNS_TAKEN', { domain })
+  if (String(stubs.all[domain]) === address) return []
+  const annotations = { [WRITTEN]: JSON.stringify({ ...stubs.written, [domain]: address }) }
+  return [{ ...file, text: JSON.stringify({ ...stubs.others, [domain]: [address] }), annotations }]
+}
+
+/** @returns whether anything was changed */
+async function apply(edits: readonly Edit[], tools: Tools): Promise<boolean> {
+  const changes = edits.filter(isChange)
+  for (const { configMap, key, read, text, annotations } of changes) {
+    const own = ['configmap', configMap, '--namespace', NAMESPACE]
+    if (read === undefined) await tools.kubectl(['create', ...own])
+    // With the version, the API server rejects the patch if what was checked has changed since.
+    const metadata = { resourceVersion: read?.metadata?.resourceVersion, annotations }
+    await tools.kubectl([
+      'patch',
+      ...own,
+      '--type',
+      'merge',
+      '--patch',
+      JSON.stringify({ metadata, data: { [key]: text } }),
+    ])
+  }
+  return changes.length > 0
+}
+
+/**
+ * The ConfigMap of a NodeLocal DNSCache that keeps queries for a domain from the datacenter; undefined where none does.
+ *
+ * By default the cache sends only the cluster's own zones to the cluster's DNS, and all others to the resolver of the node. It also
+ * follows the stub domains of kube-dns.
+ */
+async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
+  for (const name of NODE_LOCAL) {
+    const text = textOf(await fileOf(name, 'Corefile', tools))
+    if (text === undefined) continue
+    const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools)))
+    if (String(stubs?.[domain]) === address) continue
+    const blocks = parseCorefile(text)?.blocks ?? []
+    const upstreamsOf = (zone: string) => argumentsOf('forward', blockFor(zone, blocks))?.slice(1)
+    const labels = zoneOf(domain).split('.')
+    const zones = [...labels.map((_, at) => labels.slice(at).join('.')), '.']
+    const upstreams = zones.map(upstreamsOf).find((each) => each !== undefined) ?? []
+    const clusterDns = upstreamsOf('in-addr.arpa') ?? upstreamsOf('cluster.local') ?? []
+    const reaching = [address, `${address}:53`, `[${address}]:53`, '__PILLAR__CLUSTER__DNS__', ...clusterDns]
+    if (upstreams.length === 0 || !upstreams.every((each) => reaching.includes(each))) return name
+  }
+  return undefined
+}
+
+/**
+ * Makes the cluster's DNS forward a domain, and updates what an earlier release has written.
  *
  * @returns whether anything had to be changed
- * @throws DNS_UNKNOWN, DNS_TAKEN, TOOL_FAILED, TOOL_MISSING
+ * @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE, TOOL_FAILED, TOOL_MISSING; DNS_NODE_LOCAL after the change
  */
-export async function forwardDomain(forwarded: ForwardedDomain, tools: ClusterTools): Promise<boolean> {
-  const place = await placeOf(forwarded.domain, tools)
-  if (place === undefined) throw kubernetesError('DNS_UNKNOWN', forwarded)
-  return write(place, place.with(forwarded), tools)
+export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
+  const isChanged = await apply(await editsFor(forwarded, tools), tools)
+  // A user whose rights end at the ConfigMaps of CoreDNS has still configured it.
+  const configMap = await bypassingCache(forwarded, tools).catch(() => undefined)
+  if (configMap !== undefined) throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
+  return isChanged
 }
 
-/** Takes a domain out of the cluster's DNS again. @returns whether it was there @throws TOOL_FAILED, TOOL_MISSING */
-export async function forgetDomain(domain: string, tools: ClusterTools): Promise<boolean> {
-  const place = await placeOf(domain, tools)
-  return place !== undefined && write(place, place.without(), tools)
+/**
+ * Removes what this program has written for a domain, and nothing else.
+ *
+ * @param address - of the release's DNS Service, where it is known
+ * @returns whether there was anything
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
+export async function forgetDomain(domain: string, tools: Tools, address?: string): Promise<boolean> {
+  const main = await fileOf('coredns', 'Corefile', tools)
+  if (textOf(main) !== undefined) {
+    const custom = await fileOf(CUSTOM, customKey(domain), tools)
+    return apply([withoutBlock(main, domain), withoutBlock(custom, domain)], tools)
+  }
+  const file = await fileOf('kube-dns', 'stubDomains', tools)
+  const stubs = stubDomainsOf(file, domain, address)
+  if (!stubs?.isOurs) return false
+  const annotations = { [WRITTEN]: Object.keys(stubs.written).length === 0 ? null : JSON.stringify(stubs.written) }
+  return apply([{ ...file, text: JSON.stringify(stubs.others), annotations }], tools)
 }
 
-/** Whether the cluster's DNS forwards a domain there. @throws TOOL_FAILED, TOOL_MISSING */
-export async function isForwarded(forwarded: ForwardedDomain, tools: ClusterTools): Promise<boolean> {
-  const place = await placeOf(forwarded.domain, tools)
-  return place !== undefined && place.text === place.with(forwarded)
+/** Why pods get no answers, or wrong ones, for a domain; undefined where all is well. @throws as forwardDomain() */
+export async function forwardingProblem(
+  forwarded: ForwardedDomain,
+  tools: Tools,
+): Promise<{ readonly text: string; readonly hint: string } | undefined> {
+  const { domain, address } = forwarded
+  const hint = 'hanse k8s dns'
+  const missing = { text: `the cluster's DNS does not ask the datacenter for names of "${domain}"`, hint }
+  const edits = await editsFor(forwarded, tools).catch((error: unknown) => {
+    if (kubernetesError.is(error, 'DNS_UNKNOWN')) return undefined
+    throw error
+  })
+  if (edits === undefined) return missing
+  if (edits.some(isChange)) {
+    const isOutdated = edits.some((edit) => textOf(edit)?.includes(`forward . ${address}\n`))
+    const text = `the block for "${domain}" in CoreDNS is outdated, and may serve stale answers while the servers are up`
+    return isOutdated ? { text, hint } : missing
+  }
+  const configMap = await bypassingCache(forwarded, tools)
+  if (configMap === undefined) return undefined
+  const bypassed = kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
+  return { text: bypassed.message, hint: bypassed.hint ?? hint }
+}
+
+/** Whether the queries of pods for a domain reach that address, as this release would configure it. @throws as forwardDomain() */
+export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
+  return (await forwardingProblem(forwarded, tools)) === undefined
 }
 
 /**
  * Lets the pods of a cluster use the names of a datacenter.
  *
  * @param release - which one of the namespace; undefined: the only one
- * @throws RELEASE_UNKNOWN, DNS_OFF, DNS_UNKNOWN, DNS_TAKEN, TOOL_FAILED, TOOL_MISSING
+ * @throws RELEASE_UNKNOWN, DNS_OFF; what forwardDomain() throws
  */
 export async function forwardNames(release: string | undefined, tools: ClusterTools): Promise<ForwardedDomain> {
   const settings = await installedRelease(release, tools)

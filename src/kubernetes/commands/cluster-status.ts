@@ -11,7 +11,7 @@ import { REPEAT_AFTER_MS } from '../controller/repeat-filter.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, type CustomObject, GROUP } from '../definitions/custom-resources.ts'
 import { apiGatewayFindings } from './api-gateway-status.ts'
-import { domainOf, isForwarded } from './cluster-dns.ts'
+import { domainOf, forwardingProblem } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { gatewayFindings } from './gateway-status.ts'
@@ -82,9 +82,8 @@ export async function clusterStatus(
 /** Whether pods can use the names of the mesh. Who may not read the configuration of the cluster's DNS is not told. */
 async function namesOf(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const forwarded = await domainOf(settings, tools).catch(() => undefined)
-  if (!forwarded || (await isForwarded(forwarded, tools).catch(() => true))) return []
-  const text = `the cluster's DNS does not ask the datacenter for names of "${forwarded.domain}"`
-  return [{ level: 'warning', what: 'names', text, hint: 'hanse k8s dns' }]
+  const problem = forwarded && (await forwardingProblem(forwarded, tools).catch(() => undefined))
+  return problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]
 }
 
 /** Findings with the same text are one problem, with one remedy. */

@@ -11,7 +11,7 @@ import { isMadeWith, isNotedAsMadeBy, writerOf } from '../controller/made-secret
 import { MANAGED_BY } from '../controller/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, GROUP } from '../definitions/custom-resources.ts'
-import { forgetDomain } from './cluster-dns.ts'
+import { domainOf, forgetDomain } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { installedReleases, isInstalled, isOfRelease, type Release, releaseOf } from './releases.ts'
 
@@ -38,6 +38,7 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
   const others = releases.filter((each) => !isOfRelease(each, own))
   // Read before they are gone with the release: they tell which objects are its own.
   const settings = releases.find((each) => isOfRelease(each, own))
+  const dns = settings && (await domainOf(settings, tools).catch(() => undefined))
   const secrets = await secretsOf(release, settings, others, tools)
   const definitions = await definitionsOf(own, !byHelm && settings?.customResources === true, others, tools)
   await stopController(release, tools)
@@ -52,7 +53,7 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
     print(said)
   }
   if (settings !== undefined && !others.some(({ domain }) => domain === settings.domain)) {
-    const changed = await forgetDomain(settings.domain, tools).catch((error: unknown) => messageOf(error))
+    const changed = await forgetDomain(settings.domain, tools, dns?.address).catch((error: unknown) => messageOf(error))
     if (changed === true) print(`The cluster's DNS no longer asks for names of "${settings.domain}"`)
     // Whoever may not look there has not written it either, as a rule.
     else if (changed !== false)

@@ -1,0 +1,78 @@
+/**
+ * The server block that makes CoreDNS forward a domain to a datacenter: added to a Corefile, and removed from it. Pure.
+ *
+ * Source: https://coredns.io/plugins/cache/
+ */
+import { kubernetesError } from '../errors.ts'
+import { argumentsOf, blockFor, parseCorefile, type ServerBlock, zoneOf } from './corefile.ts'
+
+/** For how long an answer is cached, and for how long it is served while no server responds. */
+const FRESH_SECONDS = 10
+const STALE = '24h'
+
+/** A domain, and the address of the DNS Service that answers for it. */
+export interface ForwardedDomain {
+  readonly domain: string
+  readonly address: string
+}
+
+/** The rest of the CoreDNS installation that a file belongs to. */
+export interface CoreDnsContext {
+  /** Where the file is, for messages. */
+  readonly configMap?: string
+  /** The blocks of the other files that CoreDNS loads. */
+  readonly otherBlocks?: readonly ServerBlock[]
+  /** False for a CoreDNS that rejects `serve_stale … verify`. */
+  readonly canVerify?: boolean
+}
+
+const markOf = (domain: string): string => `# hanse: names of "${domain}"`
+const endOf = (domain: string): string => `# hanse: end of "${domain}"`
+
+/** The block listens where the root zone does: queries arrive only there, and CoreDNS may have no right to bind port 53. */
+function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly ServerBlock[], canVerify: boolean): string {
+  const isRoot = (key: string) => /^(?:dns:\/\/)?\.(?::|$)/.test(key)
+  const root = blocks.find(({ keys }) => keys.some(isRoot))
+  const port = (root?.keys.find(isRoot) ?? '.:53').replace(/^[^.]*\./, '')
+  const bind = argumentsOf('bind', root)
+  const lines = [
+    'errors',
+    ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]),
+    // Without "verify" CoreDNS serves an expired answer first and refreshes it afterwards, even while the servers are up.
+    ...(canVerify ? [`cache ${FRESH_SECONDS} {`, `    serve_stale ${STALE} verify`, '}'] : [`cache ${FRESH_SECONDS}`]),
+    `forward . ${address}`,
+  ]
+  return `${markOf(domain)}\n${domain}${port} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n${endOf(domain)}\n`
+}
+
+/** A Corefile without the block that this program has written for a domain. Anything else between the marks stays. */
+export function corefileWithout(corefile: string, domain: string): string {
+  const isOurs = ({ keys, start }: ServerBlock) =>
+    keys.every((key) => zoneOf(key) === zoneOf(domain)) && corefile.slice(0, start).trimEnd().endsWith(markOf(domain))
+  const ours = parseCorefile(corefile)?.blocks.filter(isOurs) ?? []
+  if (ours.length === 0) return corefile
+  return ours
+    .reduceRight((text, { start, end }) => text.slice(0, start) + text.slice(end).replace(/^[ \t\r]*\n/, ''), corefile)
+    .split(/(?<=\n)/)
+    .filter((line) => ![markOf(domain), endOf(domain)].includes(line.trim()))
+    .join('')
+}
+
+/** A Corefile that forwards a domain. @throws DNS_TAKEN where another block has the domain; DNS_UNSAFE */
+export function corefileWith(corefile: string, forwarded: ForwardedDomain, context: CoreDnsContext = {}): string {
+  const { configMap = 'coredns', otherBlocks = [], canVerify = true } = context
+  const { domain } = forwarded
+  const unsafe = (reason: string) => kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
+  if (!/^(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(domain) || domain.length > 253)
+    throw unsafe('the domain is no DNS name')
+  const others = corefileWithout(corefile, domain)
+  const parsed = parseCorefile(others)
+  if (parsed === undefined) throw unsafe(`ConfigMap "${configMap}" has missing or unbalanced braces`)
+  const blocks = [...parsed.blocks, ...otherBlocks]
+  // A block for the cluster's own domain would take all of its names away.
+  const isClusterDomain = blocks.some((block) => argumentsOf('kubernetes', block)?.map(zoneOf).includes(zoneOf(domain)))
+  if (isClusterDomain || blockFor(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
+  const block = serverBlock(forwarded, blocks, canVerify)
+  if (corefile.replace(block, '') === others && corefile !== others) return corefile
+  return `${others}${others === '' || others.endsWith('\n') ? '' : '\n'}${block}`
+}

@@ -1,0 +1,80 @@
+/**
+ * Parses a Corefile as far as is needed to add a server block that CoreDNS accepts: its top-level blocks and imports. Pure.
+ *
+ * Source: https://coredns.io/manual/configuration/
+ */
+
+/** A server block or snippet at the top level. */
+export interface ServerBlock {
+  /** As written: `dns://example.org:53`. */
+  readonly keys: readonly string[]
+  /** The words of each plugin line, without the plugin's own block. */
+  readonly directives: readonly (readonly string[])[]
+  /** Offsets of its first key and of the character after its closing brace. */
+  readonly start: number
+  readonly end: number
+}
+
+export interface Corefile {
+  readonly blocks: readonly ServerBlock[]
+  /** The patterns of top-level `import` lines. */
+  readonly imports: readonly string[]
+}
+
+/** A comment, a quoted word, a word, or the end of a line. A brace counts only as a word of its own, so `{$PORT}` is none. */
+const TOKEN = /#[^\n]*|"(?:\\[\s\S]|[^"\\])*"|[^\s#]+|\n/g
+
+/** @returns undefined where braces are unbalanced or missing, so that appending a block would break the file */
+export function parseCorefile(text: string): Corefile | undefined {
+  const blocks: ServerBlock[] = []
+  const imports: string[] = []
+  let keys: string[] = []
+  let directives: string[][] = []
+  let start = 0
+  let depth = 0
+  let isLineStart = true
+  for (const { 0: token, index } of `${text}\n`.matchAll(TOKEN)) {
+    if (token.startsWith('#')) continue
+    const word = token.replace(/^"([\s\S]*)"$/, '$1')
+    if (token === '\n') {
+      if (depth === 0 && keys[0] === 'import') imports.push(...keys.splice(0).slice(1))
+    } else if (token === '{') depth++
+    else if (token === '}') {
+      if (--depth < 0) return undefined
+      if (depth === 0) {
+        blocks.push({ keys, directives, start, end: index + 1 })
+        keys = []
+        directives = []
+      }
+    } else if (depth === 0) {
+      if (keys.length === 0) start = index
+      keys.push(...word.split(',').filter((key) => key !== ''))
+    } else if (depth === 1) {
+      if (isLineStart) directives.push([])
+      directives.at(-1)?.push(word)
+    }
+    isLineStart = token === '\n' || token === '{'
+  }
+  return depth === 0 && keys.length === 0 ? { blocks, imports } : undefined
+}
+
+/** The zone of a key or a domain, as CoreDNS compares it: `dns://Consul.:53` is `consul`, and the root is empty. */
+export const zoneOf = (key: string): string =>
+  key
+    .replace(/^\w+:\/\//, '')
+    .replace(/\.?(?::.*)?$/, '')
+    .toLowerCase()
+
+/** The first block for a zone. */
+export const blockFor = (zone: string, blocks: readonly ServerBlock[]): ServerBlock | undefined =>
+  blocks.find(({ keys }) => keys.some((key) => zoneOf(key) === zoneOf(zone)))
+
+/** The arguments of a plugin in a block; undefined where the block does not use it. */
+export const argumentsOf = (plugin: string, block: ServerBlock | undefined): readonly string[] | undefined =>
+  block?.directives.find(([name]) => name === plugin)?.slice(1)
+
+/** Whether an `import` pattern matches a file name, in whatever folder. */
+export function matchesFile(pattern: string, file: string): boolean {
+  const name = pattern.slice(pattern.lastIndexOf('/') + 1).replace(/[.+^${}()|[\]\\]/g, '\\$&')
+  return new RegExp(`^${name.replaceAll('*', '.*').replaceAll('?', '.')}$`).test(file)
+}
