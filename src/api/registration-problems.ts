@@ -7,6 +7,8 @@
  */
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'
+import type { Registration } from '#endpoints'
+import { newRegistrationProblem } from '#mesh'
 import { apiError } from './errors.ts'
 
 type Described = Pick<AgentServiceDefinition | NodeService, 'Kind' | 'Proxy' | 'TaggedAddresses' | 'Weights'>
@@ -25,6 +27,19 @@ export function refuseNewProblem(service: Described, before: Described | undefin
   const known = new Set(before === undefined ? [] : problemsOf(before))
   const text = [...problemsOf(service)].find((problem) => !known.has(problem))
   if (text !== undefined) throw apiError('INVALID_DEFINITION', { text })
+}
+
+/**
+ * Rejects a registration with a proxy that Envoy would reject, a nested `SidecarService` included.
+ *
+ * @throws HanseError INVALID_DEFINITION
+ */
+export function refuseInvalidProxies({ services, held }: Registration, datacenter: string): void {
+  for (const service of services) {
+    const problem = newRegistrationProblem(service, held.services(service.ID)[0], datacenter)
+    if (problem === undefined) continue
+    throw apiError('INVALID_DEFINITION', { text: `Invalid proxy "${service.ID}": ${problem}` })
+  }
 }
 
 function* problemsOf({ Kind, Proxy: proxy, TaggedAddresses, Weights }: Described): Generator<string> {

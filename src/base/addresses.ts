@@ -69,6 +69,12 @@ export function bytesToIp(bytes: Uint8Array): string | undefined {
   return `${before}::${text.slice(longest.index + longest[0].length).replace(/^:/, '')}`
 }
 
+/** One spelling for all that mean the same host: IP addresses in their shortest form, names in lower case. */
+export function canonicalHost(host: string): string {
+  const bytes = host.includes(':') ? ipToBytes(host) : undefined
+  return (bytes && bytesToIp(bytes)) ?? host.toLowerCase()
+}
+
 /**
  * The network that one party usually has to itself, as a key to count by: an IPv4 address, the first 64 bits of an IPv6
  * address. Text that is no IP address is returned as it is.

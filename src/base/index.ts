@@ -3,6 +3,7 @@
  */
 export {
   bytesToIp,
+  canonicalHost,
   formatHostPort,
   type HostPort,
   ipToBytes,

@@ -13,6 +13,8 @@ export { BINDING_KINDS, bindApiGateway, covers } from './entries/bind-api-gatewa
 export { checkDelete, checkWrite } from './entries/check-write.ts'
 export { decodeEntryJson, entryFromValue } from './entries/decode.ts'
 export { type EntryChange, EntrySet, type EntrySource } from './entries/entry-source.ts'
+export { newEnvoyProblem, newRegistrationProblem } from './entries/envoy/new-problems.ts'
+export { serviceNameProblem } from './entries/envoy/values.ts'
 export {
   headerNameProblem,
   headerValueProblem,

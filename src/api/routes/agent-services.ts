@@ -21,7 +21,7 @@ import { headerText } from '../http/header-text.ts'
 import { jsonBytes } from '../http/json-bytes.ts'
 import { type ApiRequest, decodeBody, isSet, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { refuseNewProblem } from '../registration-problems.ts'
+import { refuseInvalidProxies, refuseNewProblem } from '../registration-problems.ts'
 import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import { agentNeeds, guarded, guardedWait, leftOut, type Need, rightsOf } from './agent-rights.ts'
 import { waitForHash } from './agent-service-wait.ts'
@@ -147,7 +147,11 @@ function registerServiceHandler(context: RouteContext, agent: AgentPort): Handle
     refuseNewProblem(definition, agent.local.service(definition.ID || definition.Name))
     const rights = await rightsOf(context, request)
     const replaceExistingChecks = isSet(request.query, 'replace-existing-checks')
-    await agent.local.registerService(definition, { replaceExistingChecks, judge: judgeOf(rights) })
+    const judge: Judge = (registration) => {
+      requireRightsToRegister(rights, registration)
+      refuseInvalidProxies(registration, agent.datacenter)
+    }
+    await agent.local.registerService(definition, { replaceExistingChecks, judge })
   })
 }
 

@@ -14,6 +14,7 @@ import {
   type NodeService,
   RegisterRequest,
 } from '#codec'
+import { newRegistrationProblem } from '#mesh'
 import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
@@ -41,8 +42,13 @@ export const register = writeOperation({
     await context.state.write((tx) => {
       requireRightsToRegisterNode(context.rights, args, tx)
       const name = writeNode(tx, args, context.datacenter)
-      if (service !== undefined) refuseAnyAddress(service, tx.services.get(name, service.ID)?.Address)
-      if (service !== undefined) tx.putService(name, addressedInstance(tx, service))
+      if (service !== undefined) {
+        const before = tx.services.get(name, service.ID)
+        refuseAnyAddress(service, before?.Address)
+        // The server's own agent syncs what it has accepted already, perhaps as an earlier release.
+        if (context.remoteAddress !== '') checkProxy(service, before, context.datacenter)
+        tx.putService(name, addressedInstance(tx, service))
+      }
       for (const check of checks) tx.putCheck({ ...check, Node: name })
     })
     return Empty.of()
@@ -88,6 +94,12 @@ export function completeService(service: NodeService): NodeService {
     ID: service.ID === '' ? service.Service : service.ID,
     Weights: weights ?? DEFAULT_WEIGHTS,
   }
+}
+
+/** Rejects the registration of a proxy that Envoy would reject, unless it is registered with that problem already. */
+export function checkProxy(service: NodeService, before: NodeService | undefined, datacenter: string): void {
+  const problem = newRegistrationProblem(service, before, datacenter)
+  if (problem !== undefined) throw invalid(`Invalid proxy "${service.ID}": ${problem}`)
 }
 
 /** An address that stands for all of a machine (0.0.0.0) cannot be called; one that is registered already stays. */

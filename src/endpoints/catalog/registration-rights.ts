@@ -20,7 +20,7 @@ export const SERF_HEALTH = 'serfHealth'
 /** Checks that speak of a node, whatever service they say they are of. */
 const CHECKS_OF_NODES: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
 
-type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Proxy'>
+type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'>
 type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
 /** What an alias check shows the state of, with the outputs of its checks. */
 export interface Followed {

@@ -4,7 +4,7 @@
  */
 import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, type TxnSessionOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
-import { checkNode, completeCheck, completeService, writeNode } from '../catalog/catalog-write.ts'
+import { checkNode, checkProxy, completeCheck, completeService, writeNode } from '../catalog/catalog-write.ts'
 import {
   heldIn,
   requireNodeWrite,
@@ -80,7 +80,7 @@ export function readService(tx: ReadTx, op: TxnServiceOp, { rights }: Parts): Pe
 }
 
 /** Puts or deletes a service instance, on the condition that the verb sets. */
-export function writeService(tx: WriteTx, op: TxnServiceOp, { rights }: Parts): Performed {
+export function writeService(tx: WriteTx, op: TxnServiceOp, { rights, datacenter }: Parts): Performed {
   if (op.Node === '') throw failed('Must provide node')
   const id = serviceIdOf(op)
   const known = tx.services.get(op.Node, id)
@@ -95,7 +95,9 @@ export function writeService(tx: WriteTx, op: TxnServiceOp, { rights }: Parts): 
     tx.deleteService(op.Node, id)
     return []
   }
-  tx.putService(op.Node, addressedInstance(tx, completeService(op.Service)))
+  const service = completeService(op.Service)
+  checkProxy(service, known, datacenter)
+  tx.putService(op.Node, addressedInstance(tx, service))
   const written = tx.services.get(op.Node, id)
   return written === undefined ? [] : [{ Service: written }]
 }

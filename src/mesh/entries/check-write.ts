@@ -2,12 +2,14 @@
  * Whether a write leaves everything that depends on it in order: chains that lead to the service, its intentions on
  * requests, the gateways that offer it. Nothing half valid is stored.
  */
+import { HanseError } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
 import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
 import { seesRequests } from '../names.ts'
 import { newProblem } from './consul-refusals.ts'
 import { type EntryChange, type EntrySource, withChange } from './entry-source.ts'
+import { newEnvoyProblem } from './envoy/new-problems.ts'
 import { frozen } from './frozen.ts'
 import { storedEntry } from './normalize.ts'
 import { validateEntry } from './validate.ts'
@@ -32,7 +34,9 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
   validateEntry(stored)
   checkPermissive(source, stored)
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
-  const problem = newProblem(source, withChange(source, change), change)
+  const problem =
+    newProblem(source, withChange(source, change), change) ??
+    newEnvoyProblem(stored, source.get(change.kind, change.name), datacenter)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
   checkChange(source, change, datacenter)
   return stored
@@ -57,23 +61,51 @@ function checkPermissive(source: EntrySource, entry: ConfigEntry): void {
 
 function checkChange(before: EntrySource, change: EntryChange, datacenter: string): void {
   const after = withChange(before, change)
-  const protocols = new Map<string, string>()
-  const protocolOf = (service: string): string => {
-    const known = protocols.get(service)
-    if (known !== undefined) return known
-    const { Protocol } = compileChain(after, { service, datacenter, trustDomain: '' })
-    protocols.set(service, Protocol)
-    return Protocol
-  }
+  const protocolOf = protocolsIn(after, datacenter)
   if (change.kind === 'service-intentions') checkIntentions(after, change.name, protocolOf)
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)
   if (change.kind !== 'proxy-defaults' && !CHAIN_KINDS.has(change.kind)) return
+  const protocolBefore = protocolsIn(before, datacenter)
+  /** An entry that was restored or replicated in an invalid state must not block the writes of other entries. */
+  const unlessAsBefore = (check: (source: EntrySource, protocols: ProtocolOf) => void) => {
+    const failure = failureOf(() => check(after, protocolOf))
+    if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure
+  }
+  if (change.kind !== 'proxy-defaults') protocolOf(change.name)
   const services = change.kind === 'proxy-defaults' ? allServices(after) : dependents(after, change.name)
   for (const service of services) {
-    protocolOf(service)
-    checkIntentions(after, service, protocolOf)
+    unlessAsBefore((source, protocols) => {
+      protocols(service)
+      checkIntentions(source, service, protocols)
+    })
   }
-  for (const { Name } of after.all('ingress-gateway')) checkIngress(after, Name, new Set(services), protocolOf)
+  const changed = new Set(services)
+  for (const { Name, Listeners } of after.all('ingress-gateway')) {
+    const behind = new Set((Listeners ?? []).flatMap(({ Services }) => (Services ?? []).map((each) => each.Name)))
+    for (const service of [...behind].filter((each) => changed.has(each))) {
+      unlessAsBefore((source, protocols) => checkIngress(source, Name, service, protocols))
+    }
+  }
+}
+
+function failureOf(check: () => void): HanseError | undefined {
+  try {
+    check()
+    return undefined
+  } catch (thrown) {
+    if (thrown instanceof HanseError) return thrown
+    throw thrown
+  }
+}
+
+/** Compiles the chain of each service once, which throws if it is invalid. */
+function protocolsIn(source: EntrySource, datacenter: string): ProtocolOf {
+  const protocols = new Map<string, string>()
+  return (service) => {
+    const protocol = protocols.get(service) ?? compileChain(source, { service, datacenter, trustDomain: '' }).Protocol
+    protocols.set(service, protocol)
+    return protocol
+  }
 }
 
 /** By service, the others whose entries name it. */
@@ -134,15 +166,10 @@ function checkIntentions(source: EntrySource, service: string, protocolOf: Proto
   })
 }
 
-function checkIngress(
-  source: EntrySource,
-  gateway: string,
-  only: ReadonlySet<string> | undefined,
-  protocolOf: ProtocolOf,
-): void {
+function checkIngress(source: EntrySource, gateway: string, only: string | undefined, protocolOf: ProtocolOf): void {
   for (const { Protocol, Services } of source.get('ingress-gateway', gateway)?.Listeners ?? []) {
     for (const { Name } of Services ?? []) {
-      if (Name === '*' || (only !== undefined && !only.has(Name))) continue
+      if (Name === '*' || (only !== undefined && only !== Name)) continue
       const protocol = protocolOf(Name)
       if (protocol === Protocol) continue
       throw meshError('ENTRY_INVALID', {

@@ -18,11 +18,8 @@ import type {
 import { readExtension } from '../extensions/read-extension.ts'
 import { plainObject } from '../plain.ts'
 import type { EntrySource } from './entry-source.ts'
+import { firstNewProblem } from './envoy/new-problems.ts'
 import { repeated } from './routes.ts'
-
-/** What an edit elsewhere in the entry may change in a problem's text: the place in a list, and the port of a listener. */
-const PLACES = /\[\d+\]|\bport \d+/g
-const withoutPlaces = (problem: string): string => problem.replace(PLACES, '')
 
 /** The first problem that an entry of this kind and name has now, and had not before. */
 export function newProblem(
@@ -30,8 +27,7 @@ export function newProblem(
   after: EntrySource,
   { kind, name }: { readonly kind: ConfigEntryKind; readonly name: string },
 ): string | undefined {
-  const known = new Set([...problemsOf(before, kind, name)].map(withoutPlaces))
-  return [...problemsOf(after, kind, name)].find((problem) => !known.has(withoutPlaces(problem)))
+  return firstNewProblem(problemsOf(after, kind, name), () => problemsOf(before, kind, name))
 }
 
 function* problemsOf(source: EntrySource, kind: ConfigEntryKind, name: string): Generator<string> {

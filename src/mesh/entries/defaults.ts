@@ -143,7 +143,8 @@ function* meshProblems(entry: Mesh): Generator<string> {
   }
 }
 
-function* tlsVersionProblems(min: string, max: string): Generator<string> {
+/** Checks the oldest and the newest TLS version of one side. */
+export function* tlsVersionProblems(min: string, max: string): Generator<string> {
   for (const version of [min, max]) {
     if (version !== '' && !TLS_RANK.has(version)) {
       yield `no matching TLS version found for ${version}, please specify one of [${TLS_VERSIONS.join(', ')}]`

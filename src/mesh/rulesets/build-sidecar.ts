@@ -182,7 +182,7 @@ function publicListener(inputs: SidecarInputs, config: Config): PublicListener {
       const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
       return { Name, SNI: portSni(inputs.trustDomain, Name, called), Port: port }
     }),
-    MaxInboundConnections: numberOf(config, 'max_inbound_connections'),
+    MaxInboundConnections: Math.max(0, numberOf(config, 'max_inbound_connections')),
     RateLimits: rateLimits(inputs),
     Permissive: inputs.transparent !== undefined && isPermissive(inputs),
     DefaultAllow: inputs.defaultAllow,

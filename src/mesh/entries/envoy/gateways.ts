@@ -1,0 +1,105 @@
+/**
+ * What Envoy would reject in the entries of ingress, terminating and API gateways.
+ */
+import { foldCase } from '#base'
+import type { ApiGateway, IngressGateway, IngressListener, TcpRoute, TerminatingGateway } from '#codec'
+import { tlsVersionProblems } from '../defaults.ts'
+import { controlCharacterProblem, portProblem } from '../field-checks.ts'
+import { healthCheckProblems, upstreamLimitProblems } from './proxies.ts'
+import {
+  bothHeaderProblems,
+  cipherSuitesProblem,
+  type EntryCheck,
+  field,
+  items,
+  type Problems,
+  required,
+  serverNameProblem,
+} from './values.ts'
+
+const MAX_DOMAIN_CHARACTERS = 260
+
+/** Checks a domain of a virtual host, which may have a port, and a wildcard at its start or its end. */
+export function domainProblem(domain: string): string | undefined {
+  const isValid = /^\*?[\w.:[\]-]*$|^[\w.-]+\*$/.test(domain) && domain.length <= MAX_DOMAIN_CHARACTERS
+  return isValid ? required(domain) : `is not a valid host: ${JSON.stringify(domain)}`
+}
+
+function* tlsProblems(name: string, min: string, max: string, suites: readonly string[] | null): Problems {
+  for (const problem of tlsVersionProblems(min, max)) yield `${name}: ${problem}`
+  yield* field(`${name}.CipherSuites`, cipherSuitesProblem(suites))
+}
+
+/** Names of services are compared without case, as in the catalog. */
+function* linkProblems(services: readonly (readonly [string, { Name: string }])[], check: EntryCheck): Problems {
+  const seen = new Map<string, string>()
+  for (const [at, { Name }] of services) {
+    if (Name !== '*') yield* check.service(`${at}.Name`, Name)
+    const other = seen.get(foldCase(Name))
+    if (other !== undefined) yield `${at}.Name ${JSON.stringify(Name)} is the same service as ${JSON.stringify(other)}`
+    seen.set(foldCase(Name), Name)
+  }
+}
+
+export function* ingressProblems({ TLS, Defaults, Listeners }: IngressGateway, check: EntryCheck): Problems {
+  yield* tlsProblems('TLS', TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
+  if (Defaults) yield* limitProblems('Defaults', Defaults)
+  for (const [name, listener] of items('Listeners', Listeners)) {
+    yield* field(`${name}.Port`, portProblem(listener.Port))
+    const own = listener.TLS
+    if (own) yield* tlsProblems(`${name}.TLS`, own.TLSMinVersion, own.TLSMaxVersion, own.CipherSuites)
+    const services = items(`${name}.Services`, listener.Services)
+    yield* linkProblems(services, check)
+    yield* hostProblems(name, listener)
+    for (const [at, service] of services) {
+      yield* bothHeaderProblems(at, service)
+      yield* limitProblems(at, service)
+    }
+  }
+}
+
+function* limitProblems(name: string, limits: NonNullable<IngressGateway['Defaults']>): Problems {
+  yield* upstreamLimitProblems(name, limits)
+  yield* healthCheckProblems(`${name}.PassiveHealthCheck`, limits.PassiveHealthCheck)
+}
+
+function* hostProblems(name: string, { Port, Services }: IngressListener): Problems {
+  const owners = new Map<string, string>()
+  for (const [service, { Name, Hosts }] of items(`${name}.Services`, Services)) {
+    for (const [at, host] of items(`${service}.Hosts`, Hosts)) {
+      yield* field(at, domainProblem(host))
+      if (Name === '*') yield `${at} cannot be set for "*": all services would have the same host`
+      // A host is served with and without the listener's port.
+      const domain = host.toLowerCase().replace(new RegExp(`:${Port}$`), '')
+      const owner = owners.get(domain) ?? Name
+      if (owner !== Name) yield `${at} ${JSON.stringify(host)} is also a host of service ${JSON.stringify(owner)}`
+      owners.set(domain, owner)
+    }
+  }
+}
+
+export function* terminatingProblems({ Services }: TerminatingGateway, check: EntryCheck): Problems {
+  const services = items('Services', Services)
+  yield* linkProblems(services, check)
+  for (const [at, service] of services) {
+    // This name is only sent, so it may be the wildcard name of a certificate.
+    yield* field(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
+    for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
+      yield* field(`${at}.${file}`, controlCharacterProblem(service[file]))
+    }
+  }
+}
+
+export function* apiGatewayProblems({ Listeners }: ApiGateway): Problems {
+  for (const [at, { Hostname, TLS }] of items('Listeners', Listeners)) {
+    if (Hostname !== '') yield* field(`${at}.Hostname`, domainProblem(Hostname))
+    yield* tlsProblems(`${at}.TLS`, TLS.MinVersion, TLS.MaxVersion, TLS.CipherSuites)
+  }
+}
+
+export function* tcpRouteProblems({ Services }: TcpRoute, check: EntryCheck): Problems {
+  for (const [at, { Name }] of items('Services', Services)) {
+    yield* field(`${at}.Name`, required(Name))
+    yield* check.service(`${at}.Name`, Name)
+  }
+}

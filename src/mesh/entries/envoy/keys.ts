@@ -1,0 +1,141 @@
+/**
+ * What Envoy would reject in JWT providers and certificates. Files are on the proxy's machine, so only Envoy can check them.
+ */
+import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
+import type { FileSystemCertificate, InlineCertificate, JwtProvider } from '#codec'
+import { controlCharacterProblem, headerNameProblem, modifiedHeaderProblem } from '../field-checks.ts'
+import { addressProblem, durationProblem, field, items, type Problems, required, uint32Problem } from './values.ts'
+
+type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote']>
+
+const MIN_RSA_BITS = 2048
+const CURVES: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1'])
+
+/** The certificates of a PEM text; none if one of them is malformed. */
+function certificatesOf(pem: string): X509Certificate[] {
+  try {
+    return pem
+      .split(/(?=^-----BEGIN CERTIFICATE-----)/m)
+      .filter((block) => block.includes('-----BEGIN CERTIFICATE-----'))
+      .map((block) => new X509Certificate(block))
+  } catch {
+    return []
+  }
+}
+
+function isServableKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): boolean {
+  if (type === 'rsa') return (details?.modulusLength ?? 0) >= MIN_RSA_BITS
+  return type === 'ec' && CURVES.has(details?.namedCurve ?? '')
+}
+
+export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCertificate): Problems {
+  const [leaf] = certificatesOf(Certificate)
+  if (!leaf) return yield 'Certificate is not a chain of X.509 certificates in PEM'
+  try {
+    if (!isServableKey(leaf.publicKey)) {
+      yield `Certificate must have an RSA key of ${MIN_RSA_BITS} bits or more, or an ECDSA key on P-256, P-384 or P-521`
+    }
+    if (!leaf.checkPrivateKey(createPrivateKey(PrivateKey))) yield 'PrivateKey is not the key of Certificate'
+  } catch {
+    yield 'PrivateKey or the key of Certificate cannot be parsed'
+  }
+}
+
+/** Empty paths are valid, as in Consul: gateways leave such a certificate out. */
+export function* fileCertificateProblems(entry: FileSystemCertificate): Problems {
+  for (const name of ['Certificate', 'PrivateKey'] as const) {
+    yield* field(name, controlCharacterProblem(entry[name]))
+  }
+}
+
+export function* jwtProviderProblems(entry: JwtProvider): Problems {
+  const { Local, Remote } = entry.JSONWebKeySet ?? {}
+  if (Local?.Filename === '') yield* field('JSONWebKeySet.Local.JWKS', required(Local.JWKS), keySetProblem(Local.JWKS))
+  if (Local) yield* field('JSONWebKeySet.Local.Filename', controlCharacterProblem(Local.Filename))
+  if (Remote) yield* remoteProblems('JSONWebKeySet.Remote', Remote)
+  for (const [at, { Header }] of items('Locations', entry.Locations)) {
+    if (!Header) continue
+    yield* field(`${at}.Header.Name`, headerNameProblem(Header.Name))
+    yield* field(`${at}.Header.ValuePrefix`, controlCharacterProblem(Header.ValuePrefix))
+  }
+  const forwarded = entry.Forwarding?.HeaderName
+  if (forwarded) yield* field('Forwarding.HeaderName', modifiedHeaderProblem(forwarded))
+  yield* field('ClockSkewSeconds', uint32Problem(entry.ClockSkewSeconds))
+  yield* field('CacheConfig.Size', uint32Problem(entry.CacheConfig?.Size ?? 0))
+}
+
+/** Envoy skips the keys that it cannot use, and rejects a set in which none is left. */
+function keySetProblem(base64: string): string | undefined {
+  try {
+    const { keys }: { keys?: unknown } = JSON.parse(Buffer.from(base64, 'base64').toString('utf8'))
+    if (Array.isArray(keys) && keys.some(isUsableJwk)) return undefined
+    return 'has no key that Envoy can verify tokens with'
+  } catch {
+    return 'is not a JSON Web Key Set in base64'
+  }
+}
+
+const JWK_ALGORITHMS: ReadonlyMap<unknown, RegExp> = new Map([
+  ['RSA', /^([RP]S\d+)?$/],
+  ['EC', /^(ES(256|384|512))?$/],
+  ['OKP', /^(EdDSA)?$/],
+  ['oct', /^HS(256|384|512)$/],
+])
+const JWK_CURVES: Readonly<Record<string, string>> = { ES256: 'P-256', ES384: 'P-384', ES512: 'P-521' }
+
+function isUsableJwk(jwk: unknown): boolean {
+  if (typeof jwk !== 'object' || jwk === null) return false
+  const {
+    kty,
+    alg = '',
+    k,
+    crv,
+    n,
+    e,
+    x,
+    y,
+  } = Object.fromEntries(
+    Object.entries(jwk).filter((member): member is [string, string] => typeof member[1] === 'string'),
+  )
+  if (!JWK_ALGORITHMS.get(kty)?.test(alg)) return false
+  if (kty === 'oct') return /^[\w+/-]{2,}=*$/.test(k ?? '')
+  if (kty === 'RSA') return /^[\w+/-]{86,}=*$/.test(n ?? '') && /^[\w+/-]{2,}=*$/.test(e ?? '')
+  const curve = crv ?? (kty === 'EC' ? (JWK_CURVES[alg] ?? 'P-256') : '')
+  const fits = kty === 'OKP' ? curve === 'Ed25519' : /^P-/.test(curve) && (JWK_CURVES[alg] ?? curve) === curve
+  try {
+    createPublicKey({ format: 'jwk', key: { kty: kty ?? '', crv: curve, x: x ?? '', ...(y ? { y } : {}) } })
+    return fits
+  } catch {
+    return false
+  }
+}
+
+function uriProblem(uri: string): string | undefined {
+  const url = /^https?:\/\/[!-~]+$/i.test(uri) ? URL.parse(uri) : null
+  // The URI is not quoted: it may hold credentials.
+  if (url === null || uri.includes('\\') || addressProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
+    return 'is not a valid http or https URL'
+  }
+  return undefined
+}
+
+function* remoteProblems(name: string, remote: RemoteKeys): Problems {
+  const { URI, RequestTimeoutMs, CacheDuration, RetryPolicy, JWKSCluster } = remote
+  yield* field(`${name}.URI`, uriProblem(URI))
+  yield* field(`${name}.RequestTimeoutMs`, uint32Problem(RequestTimeoutMs))
+  if (CacheDuration > 0) yield* field(`${name}.CacheDuration`, durationProblem(CacheDuration))
+  yield* field(`${name}.RetryPolicy.NumRetries`, uint32Problem(RetryPolicy?.NumRetries ?? 0))
+  const { BaseInterval = 0, MaxInterval = 0 } = RetryPolicy?.RetryPolicyBackOff ?? {}
+  if (BaseInterval > 0) {
+    const at = `${name}.RetryPolicy.RetryPolicyBackOff`
+    const isShorter = MaxInterval > 0 && MaxInterval < BaseInterval
+    yield* field(`${at}.BaseInterval`, durationProblem(BaseInterval))
+    yield* field(`${at}.MaxInterval`, durationProblem(MaxInterval), isShorter ? 'is less than BaseInterval' : undefined)
+  }
+  yield* field(`${name}.JWKSCluster.ConnectTimeout`, durationProblem(JWKSCluster?.ConnectTimeout ?? 0))
+  const { InlineString, InlineBytes } = JWKSCluster?.TLSCertificates?.TrustedCA ?? {}
+  const pem = InlineString || Buffer.from(InlineBytes ?? []).toString('utf8')
+  if (pem !== '' && certificatesOf(pem).length === 0) {
+    yield `${name}.JWKSCluster.TLSCertificates.TrustedCA is not a list of X.509 certificates in PEM`
+  }
+}

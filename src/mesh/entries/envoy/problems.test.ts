@@ -1,0 +1,147 @@
+/**
+ * Writes that Envoy would reject are rejected with the field and the reason; stored entries with such values block nothing.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { systemClock, systemRandom } from '#base'
+import { ConnectProxyConfig, createCertificateAuthority, Intention } from '#codec'
+import {
+  checkWrite,
+  EntrySet,
+  entryFromValue,
+  newRegistrationProblem,
+  regexProblem,
+  removeIntention,
+  storedEntry,
+  upsertIntention,
+} from '../../index.ts'
+
+const HTTP = { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }
+/** Entries as a restore or the primary datacenter brings them: unchecked. */
+const stored = (...bodies: object[]) => new EntrySet([HTTP, ...bodies].map((body) => storedEntry(entryFromValue(body))))
+const write = (body: object, entries = stored()) => checkWrite(entries, entryFromValue({ Name: 'web', ...body }), 'dc1')
+
+const source = (Name: string, http: object) => ({ Name, Permissions: [{ Action: 'allow', HTTP: http }] })
+const intention = (http: object) => ({ Kind: 'service-intentions', Name: 'web', Sources: [source('a', http)] })
+const destination = (Destination: object) => ({ Kind: 'service-router', Routes: [{ Destination }] })
+const header = (value: string) => destination({ RequestHeaders: { Set: { 'x-a': value } } })
+const balancer = (LoadBalancer: object) => ({ Kind: 'service-resolver', LoadBalancer })
+const external = (...Addresses: string[]) => ({ Kind: 'service-defaults', Destination: { Addresses, Port: 443 } })
+const ingress = (Port: number, ...Services: object[]) => ({
+  Kind: 'ingress-gateway',
+  Listeners: [{ Port, Protocol: 'http', Services }],
+})
+const rule = (value: object) => ({ Kind: 'http-route', Rules: [value] })
+const keys = (JSONWebKeySet: object) => ({ Kind: 'jwt-provider', JSONWebKeySet })
+
+test('checkWrite() names the field that Envoy would reject, and the reason', () => {
+  const pair = () =>
+    createCertificateAuthority({ days: 1, domain: 'consul' }, { clock: systemClock, random: systemRandom })
+  const cases: [object, RegExp][] = [
+    [intention({ PathRegex: '*.php' }), /^Sources\[0\].Permissions\[0\].HTTP.PathRegex "\*.php" is not a valid RE2/],
+    [intention({ Header: [{ Name: 'a', Regex: '(?!b)' }] }), /Header\[0\].Regex .* unsupported Perl syntax/],
+    [intention({ Header: [{ Name: 'a\nb', Present: true }] }), /Header\[0\].Name is not a valid header name/],
+    [intention({ Methods: ['*'] }), /Methods\[0\] is not a valid HTTP method/],
+    [destination({ RequestHeaders: { Remove: ['Host'] } }), /RequestHeaders.Remove\[0\] must not be "Host"/],
+    [destination({ ResponseHeaders: { Add: { ':status': '200' } } }), /ResponseHeaders.Add key must not be ":status"/],
+    [destination({ NumRetries: 2 ** 32 }), /NumRetries must be from 0 to 4294967295/],
+    [destination({ Service: 'a'.repeat(200) }), /Service makes a TLS server name of 265 bytes/],
+    [header('100%'), /Set\["x-a"\] has a "%" that starts no Envoy variable/],
+    [header('%NOPE%'), /unknown Envoy variable "%NOPE%"/],
+    [header('%REQ%'), /invalid argument/],
+    [header('a\r\nb: c'), /control characters/],
+    [balancer({ Policy: 'ring_hash', RingHashConfig: { MaximumRingSize: 10 } }), /MaximumRingSize must be from 1024/],
+    [balancer({ Policy: 'least_request', LeastRequestConfig: { ChoiceCount: 1 } }), /ChoiceCount must be from 2/],
+    [{ Kind: 'service-resolver', ConnectTimeout: 5 }, /ConnectTimeout must be from 1ms/],
+    [external('pay.example.com', 'Pay.example.com'), /Addresses\[1\] "Pay.example.com" has the same address/],
+    [external('fd00::1', 'fd00:0::1'), /Addresses\[1\]/],
+    [external('a.b.example.com', 'a-b.example.com'), /Addresses\[1\]/],
+    [external('fe80::1%eth0'), /IPv6 zone/],
+    [
+      { Kind: 'service-defaults', UpstreamConfig: { Defaults: { PassiveHealthCheck: { MaxEjectionPercent: 101 } } } },
+      /UpstreamConfig.Defaults.PassiveHealthCheck.MaxEjectionPercent must be from 0 to 100/,
+    ],
+    [{ ...HTTP, AccessLogs: { Enabled: true, JSONFormat: '{"a":"%NOPE%"}' } }, /AccessLogs.JSONFormat has the unknown/],
+    [ingress(70_000, { Name: 'a' }), /Listeners\[0\].Port must be from 1 to 65535/],
+    [ingress(80, { Name: 'a', Hosts: ['a.example'] }, { Name: 'b', Hosts: ['A.example:80'] }), /host of service "a"/],
+    [{ Kind: 'terminating-gateway', Services: [{ Name: 'wiki' }, { Name: 'Wiki' }] }, /same service as "wiki"/],
+    [{ Kind: 'terminating-gateway', Services: [{ Name: 'a*b' }] }, /Services\[0\].Name must not contain "\*"/],
+    [rule({ Matches: [{ Path: { Match: 'regex', Value: '/(?!admin)' } }] }), /Rules\[0\].Matches\[0\].Path.Value/],
+    [rule({ Filters: { Headers: [{ Set: { Host: 'a' } }] } }), /Rules\[0\].Filters.Headers\[0\].Set key/],
+    [keys({ Local: { JWKS: btoa('{"keys":[]}') } }), /Local.JWKS has no key/],
+    [keys({ Remote: { URI: 'keys.example.com' } }), /Remote.URI is not a valid http or https URL/],
+    [{ Kind: 'inline-certificate', Certificate: pair().certPem, PrivateKey: pair().keyPem }, /not the key of/],
+  ]
+  for (const [body, message] of cases) assert.throws(() => write(body), { code: 'ENTRY_INVALID', message })
+})
+
+test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and timeouts that are off", () => {
+  for (const value of ['100%%', '%DOWNSTREAM_REMOTE_ADDRESS%', '%REQ(x-a?:path):10%/%START_TIME(%s.%3f)%']) {
+    write(header(value))
+  }
+  write(intention({ PathRegex: '/my\\_api/\\Q.\\E', Header: [{ Name: ':authority', Exact: 'a' }], Methods: ['purge'] }))
+  write(destination({ RequestTimeout: '-1s', IdleTimeout: '-1s' }))
+  write(ingress(80, { Name: 'a', Hosts: ['*.example.com', 'a.example:8443', 'a.*'] }))
+})
+
+test('regexProblem() rejects what re2js accepts and an Envoy does not', () => {
+  for (const pattern of [
+    '\\p{Emoji}',
+    '[\\P{^Cn}]',
+    '\\x{100}',
+    '\\777',
+    '[\\xe0-é]',
+    '((a{1000}){0}){2}',
+    '\\pL{500}',
+  ]) {
+    assert.match(regexProblem(pattern) ?? '', /not a valid RE2/, pattern)
+  }
+  for (const pattern of ['\\\\p{Emoji}', '\\Q\\x{100}\\E', '[\\pL]{1,64}', 'é+', 'a{0}', 'ab|'.repeat(2000)]) {
+    assert.equal(regexProblem(pattern), undefined, pattern)
+  }
+})
+
+test('a stored invalid permission does not block other intentions, and another invalid one is still rejected', () => {
+  const bad = intention({ PathRegex: '*.php' })
+  const entries = stored({ ...bad, Sources: [...bad.Sources, { Name: 'old', Action: 'allow' }] })
+  const deny = { source: 'b', destination: 'web', intention: Intention.of({ Action: 'deny' }) }
+  checkWrite(entries, upsertIntention(entries, deny), 'dc1')
+  const without = removeIntention(entries, { name: 'old', datacenter: '' }, 'web')
+  assert.ok(without)
+  checkWrite(entries, without, 'dc1')
+  const twice = { ...bad, Sources: [...bad.Sources, source('b', { PathRegex: '*.php' })] }
+  assert.throws(() => write(twice, entries), /Sources\[1\]/)
+})
+
+test('a stored invalid chain does not block the entries that it depends on', () => {
+  const entries = stored(
+    { Kind: 'service-router', Name: 'old', Routes: [{ Destination: { Service: 'web', ServiceSubset: 'gone' } }] },
+    { Kind: 'ingress-gateway', Name: 'in', Listeners: [{ Port: 80, Protocol: 'tcp', Services: [{ Name: 'web' }] }] },
+  )
+  write({ ...HTTP, MeshGateway: { Mode: 'local' } }, entries)
+  write({ Kind: 'service-resolver', ConnectTimeout: '1s' }, entries)
+})
+
+test('newRegistrationProblem() rejects what Envoy would, unless the proxy is registered like that', () => {
+  const proxy = (config: object) => ({
+    Kind: 'connect-proxy',
+    Port: 21_000,
+    Proxy: ConnectProxyConfig.fromJson({ DestinationServiceName: 'web', ...config }, '', { unknownKeys: 'refuse' }),
+  })
+  const upstreams = (...all: object[]) => ({ Upstreams: all.map((each) => ({ DestinationName: 'a', ...each })) })
+  const cases: [object, RegExp][] = [
+    [upstreams({ LocalBindPort: 70_000 }), /^Proxy.Upstreams\[0\].LocalBindPort must be from 0 to 65535/],
+    [
+      upstreams(...['::1', '0::1'].map((LocalBindAddress) => ({ LocalBindAddress, LocalBindPort: 1 }))),
+      /another upstream/,
+    ],
+    [upstreams({ LocalBindSocketPath: '/a', LocalBindSocketMode: 'rw' }), /LocalBindSocketMode must be an octal mode/],
+    [upstreams({ Config: { passive_health_check: { max_ejection_percent: '200' } } }), /max_ejection_percent/],
+    [{ Config: { bind_address: 'not an address' } }, /^Proxy.Config.bind_address is neither/],
+    [{ Expose: { Paths: [{ ListenerPort: 1 }, { ListenerPort: 1 }] } }, /ListenerPort 1 is used by another path/],
+  ]
+  for (const [config, message] of cases) {
+    assert.match(newRegistrationProblem(proxy(config), proxy({}), 'dc1') ?? '', message)
+    assert.equal(newRegistrationProblem(proxy(config), proxy(config), 'dc1'), undefined)
+  }
+})

@@ -1,0 +1,54 @@
+/**
+ * What Envoy would reject in a config entry. Envoy accepts or rejects a listener or a route table as a whole, so one such
+ * value would stop the updates of every service that shares it.
+ *
+ * Earlier releases stored such entries. Only writes by clients are checked (new-problems.ts), never loading, restoring
+ * or replicating.
+ */
+import type { ConfigEntry } from '#codec'
+import { apiGatewayProblems, ingressProblems, tcpRouteProblems, terminatingProblems } from './gateways.ts'
+import { fileCertificateProblems, inlineCertificateProblems, jwtProviderProblems } from './keys.ts'
+import { meshProblems, proxyDefaultsProblems, serviceDefaultsProblems } from './proxies.ts'
+import { httpRouteProblems, intentionProblems, resolverProblems, routerProblems, splitterProblems } from './routing.ts'
+import { EntryCheck } from './values.ts'
+
+/** The problems of a normalised entry, each with its field and the reason. */
+export function envoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
+  const check = new EntryCheck(datacenter)
+  switch (entry.Kind) {
+    case 'proxy-defaults':
+      return proxyDefaultsProblems(entry)
+    case 'service-defaults':
+      return serviceDefaultsProblems(entry, check)
+    case 'mesh':
+      return meshProblems(entry)
+    case 'service-intentions':
+      return intentionProblems(entry, check)
+    case 'service-router':
+      return routerProblems(entry, check)
+    case 'service-splitter':
+      return splitterProblems(entry, check)
+    case 'service-resolver':
+      return resolverProblems(entry, check)
+    case 'ingress-gateway':
+      return ingressProblems(entry, check)
+    case 'terminating-gateway':
+      return terminatingProblems(entry, check)
+    case 'api-gateway':
+      return apiGatewayProblems(entry)
+    case 'http-route':
+      return httpRouteProblems(entry, check)
+    case 'tcp-route':
+      return tcpRouteProblems(entry, check)
+    case 'inline-certificate':
+      return inlineCertificateProblems(entry)
+    case 'file-system-certificate':
+      return fileCertificateProblems(entry)
+    case 'jwt-provider':
+      return jwtProviderProblems(entry)
+    case 'bound-api-gateway':
+    case 'exported-services':
+    case 'sameness-group':
+      return []
+  }
+}

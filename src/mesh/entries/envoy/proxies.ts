@@ -1,0 +1,230 @@
+/**
+ * What Envoy would reject in the settings of a proxy, whether they come from its registration or from service-defaults,
+ * proxy-defaults and mesh.
+ *
+ * Escape-hatch overrides (`envoy_*_json`) are not checked: only Envoy can judge them, and they affect one proxy.
+ */
+import { canonicalHost, parseNanoseconds } from '#base'
+import type { AccessLogs, Mesh, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
+import { destinationSni } from '../../names.ts'
+import { spelledAlike } from '../../plain.ts'
+import { controlCharacterProblem, portProblem, rangeProblem } from '../field-checks.ts'
+import { formatStringProblem } from '../format-string.ts'
+import {
+  addressProblem,
+  cipherSuitesProblem,
+  durationProblem,
+  EntryCheck,
+  field,
+  items,
+  MAX_DURATION_MS,
+  MAX_UINT32,
+  type Problems,
+  SOME_TRUST_DOMAIN,
+  serverNameProblem,
+} from './values.ts'
+
+const MAX_PORT = 65_535
+/** `sun_path` has 108 bytes, with the terminating zero. */
+const MAX_SOCKET_PATH_BYTES = 107
+const NO_MINIMUM = -MAX_DURATION_MS
+
+type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
+
+/** By key without case and underscores. Negative values are valid where they turn a timeout or a limit off. */
+const PROXY_BOUNDS: Bounds = {
+  bindport: [0, MAX_PORT],
+  connecttimeoutms: [0, MAX_DURATION_MS],
+  localconnecttimeoutms: [0, MAX_DURATION_MS],
+  localrequesttimeoutms: [NO_MINIMUM, MAX_DURATION_MS],
+  localidletimeoutms: [NO_MINIMUM, MAX_DURATION_MS],
+  maxinboundconnections: [-MAX_UINT32, MAX_UINT32],
+}
+const UPSTREAM_BOUNDS: Bounds = { connecttimeoutms: [0, MAX_DURATION_MS] }
+const LIMIT_BOUNDS: Bounds = {
+  maxconnections: [-MAX_UINT32, MAX_UINT32],
+  maxpendingrequests: [-MAX_UINT32, MAX_UINT32],
+  maxconcurrentrequests: [-MAX_UINT32, MAX_UINT32],
+}
+const HEALTH_BOUNDS: Bounds = {
+  maxfailures: [0, MAX_UINT32],
+  maxejectionpercent: [0, 100],
+  enforcingconsecutive5xx: [0, 100],
+}
+
+/** The members of a typed or an opaque configuration: the key without case and underscores, the field name, the value. */
+function members(name: string, config: unknown): (readonly [string, string, unknown])[] {
+  if (typeof config !== 'object' || config === null) return []
+  return Object.entries(config).map(([key, value]) => [
+    key.replaceAll('_', '').toLowerCase(),
+    name === '' ? key : `${name}.${key}`,
+    value,
+  ])
+}
+
+function* numberProblems(name: string, config: unknown, bounds: Bounds): Problems {
+  for (const [key, at, value] of members(name, config)) {
+    const bound = Object.hasOwn(bounds, key) ? bounds[key] : undefined
+    const number = ['string', 'number', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN
+    // Proxies ignore what is no number.
+    if (bound === undefined || Number.isNaN(number)) continue
+    yield* field(at, rangeProblem(number, ...bound), Number.isInteger(number) ? undefined : 'must be a whole number')
+  }
+}
+
+/** Checks the limits on connections and requests to an upstream. */
+export const upstreamLimitProblems = (name: string, limits: unknown): Problems =>
+  numberProblems(name, limits, LIMIT_BOUNDS)
+
+/** Checks the timeout, limits and passive health check of an upstream, in either spelling. */
+function* upstreamConfigProblems(name: string, config: unknown): Problems {
+  yield* numberProblems(name, config, UPSTREAM_BOUNDS)
+  for (const [key, at, value] of members(name, config)) {
+    if (key === 'limits') yield* upstreamLimitProblems(at, value)
+    if (key === 'passivehealthcheck') yield* healthCheckProblems(at, value)
+  }
+}
+
+/** Checks a passive health check. */
+export function* healthCheckProblems(name: string, check: unknown): Problems {
+  yield* numberProblems(name, check, HEALTH_BOUNDS)
+  for (const [key, at, value] of members(name, check)) {
+    if (key !== 'interval' && key !== 'baseejectiontime') continue
+    const ns = typeof value === 'string' ? parseNanoseconds(value) : value
+    if ((typeof ns === 'number' || typeof ns === 'bigint') && ns > 0) {
+      yield* field(at, durationProblem(typeof ns === 'number' ? Math.ceil(ns) : ns))
+    }
+  }
+}
+
+function* proxyConfigProblems(name: string, config: Readonly<Record<string, unknown>> | null): Problems {
+  yield* numberProblems(name, config, PROXY_BOUNDS)
+  const address = config?.['bind_address']
+  if (typeof address === 'string' && address !== '') yield* field(`${name}.bind_address`, addressProblem(address))
+  for (const [, at, bind] of members(
+    `${name}.envoy_gateway_bind_addresses`,
+    config?.['envoy_gateway_bind_addresses'],
+  )) {
+    yield* numberProblems(at, spelledAlike(bind), { port: [0, MAX_PORT] })
+  }
+}
+
+type Listening = Pick<ServiceDefaults, 'Expose' | 'TransparentProxy'>
+
+function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listening): Problems {
+  const outbound = portProblem(TransparentProxy.OutboundListenerPort, { optional: true })
+  yield* field(`${prefix}TransparentProxy.OutboundListenerPort`, outbound)
+  const ports = new Set<number>()
+  for (const [at, { ListenerPort, LocalPathPort, Path }] of items(`${prefix}Expose.Paths`, Expose.Paths)) {
+    const repeated = ports.has(ListenerPort) ? `${ListenerPort} is used by another path` : undefined
+    yield* field(`${at}.ListenerPort`, portProblem(ListenerPort), repeated)
+    yield* field(`${at}.LocalPathPort`, portProblem(LocalPathPort, { optional: true }))
+    yield* field(`${at}.Path`, controlCharacterProblem(Path))
+    ports.add(ListenerPort)
+  }
+}
+
+/** Expressions have no parser here. A proxy whose Envoy rejects one runs without access logs. */
+const EXPRESSIONS = /%%|%(?:CEL|TYPED_CEL|COALESCE)\(.*?\)(?::\d+)?%/g
+
+function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): Problems {
+  if (!Enabled) return
+  const problemOf = (format: string) => formatStringProblem(format.replace(EXPRESSIONS, ''))
+  yield* field(`${name}.TextFormat`, problemOf(TextFormat))
+  yield* field(`${name}.JSONFormat`, jsonStrings(JSONFormat).map(problemOf).find(Boolean))
+}
+
+function jsonStrings(text: string): string[] {
+  const strings: string[] = []
+  try {
+    JSON.parse(text, (_, value: unknown) => (typeof value === 'string' ? strings.push(value) : value))
+    return strings
+  } catch {
+    return []
+  }
+}
+
+export function* proxyDefaultsProblems(entry: ProxyDefaults): Problems {
+  yield* proxyConfigProblems('Config', entry.Config)
+  yield* listenerProblems('', entry)
+  yield* accessLogProblems('AccessLogs', entry.AccessLogs)
+}
+
+export function* serviceDefaultsProblems(entry: ServiceDefaults, check: EntryCheck): Problems {
+  yield* numberProblems('', entry, PROXY_BOUNDS)
+  yield* listenerProblems('', entry)
+  yield* field('ExternalSNI', serverNameProblem(entry.ExternalSNI))
+  yield* upstreamConfigProblems('UpstreamConfig.Defaults', entry.UpstreamConfig?.Defaults)
+  for (const [at, override] of items('UpstreamConfig.Overrides', entry.UpstreamConfig?.Overrides)) {
+    yield* upstreamConfigProblems(at, override)
+  }
+  for (const [at, { PathRegex }] of items('RateLimits.InstanceLevel.Routes', entry.RateLimits?.InstanceLevel.Routes)) {
+    yield* check.regex(`${at}.PathRegex`, PathRegex)
+  }
+  const seen = new Map<string, string>()
+  for (const [at, address] of items('Destination.Addresses', entry.Destination?.Addresses)) {
+    const sni = destinationSni(SOME_TRUST_DOMAIN, entry.Name, check.datacenter, address)
+    const keys = [canonicalHost(address), sni.toLowerCase()]
+    const other = keys.map((key) => seen.get(key)).find(Boolean)
+    const collision =
+      other && `${JSON.stringify(address)} has the same address or TLS server name as ${JSON.stringify(other)}`
+    yield* field(at, addressProblem(address), serverNameProblem(sni), collision)
+    for (const key of keys) seen.set(key, address)
+  }
+}
+
+export function* meshProblems({ TLS }: Mesh): Problems {
+  for (const direction of ['Incoming', 'Outgoing'] as const) {
+    yield* field(`TLS.${direction}.CipherSuites`, cipherSuitesProblem(TLS?.[direction]?.CipherSuites ?? null))
+  }
+}
+
+/** The fields of a registration that configure a proxy. */
+export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'>
+
+/** What Envoy would reject in the registration of a sidecar or a gateway. Other services have no such problems. */
+export function* registrationProblems(service: ProxyRegistration, datacenter: string): Problems {
+  if (service.Kind === '') return
+  yield* field('Port', portProblem(service.Port, { optional: true }))
+  const proxy = service.Proxy
+  const check = new EntryCheck(datacenter)
+  yield* proxyConfigProblems('Proxy.Config', proxy.Config)
+  yield* accessLogProblems('Proxy.AccessLogs', proxy.AccessLogs)
+  if (service.Kind !== 'connect-proxy') return
+  yield* check.service('Proxy.DestinationServiceName', proxy.DestinationServiceName)
+  if (proxy.LocalServiceAddress !== '') {
+    yield* field('Proxy.LocalServiceAddress', addressProblem(proxy.LocalServiceAddress))
+  }
+  yield* field('Proxy.LocalServicePort', portProblem(proxy.LocalServicePort, { optional: true }))
+  yield* field('Proxy.LocalServiceSocketPath', socketPathProblem(proxy.LocalServiceSocketPath))
+  yield* listenerProblems('Proxy.', proxy)
+  const binds = new Set<string>()
+  for (const [at, upstream] of items('Proxy.Upstreams', proxy.Upstreams)) {
+    yield* upstreamProblems(at, upstream, check)
+    const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = upstream
+    if (LocalBindSocketPath === '' && LocalBindPort === 0) continue
+    const bind = LocalBindSocketPath || `${canonicalHost(LocalBindAddress || '127.0.0.1')}:${LocalBindPort}`
+    if (binds.has(bind)) yield `${at} listens on ${JSON.stringify(bind)}, as another upstream does`
+    binds.add(bind)
+  }
+}
+
+function* upstreamProblems(name: string, upstream: Upstream, check: EntryCheck): Problems {
+  const { DestinationName, DestinationPort, Datacenter, LocalBindAddress, LocalBindSocketMode } = upstream
+  if (DestinationName !== '*') {
+    const subset = DestinationPort === '' ? '' : `${DestinationPort}.port`
+    yield* check.service(`${name}.DestinationName`, DestinationName, { subset, datacenter: Datacenter })
+  }
+  if (LocalBindAddress !== '') yield* field(`${name}.LocalBindAddress`, addressProblem(LocalBindAddress))
+  yield* field(`${name}.LocalBindPort`, portProblem(upstream.LocalBindPort, { optional: true }))
+  yield* field(`${name}.LocalBindSocketPath`, socketPathProblem(upstream.LocalBindSocketPath))
+  if (upstream.LocalBindSocketPath !== '' && !/^0*[0-7]{0,3}$/.test(LocalBindSocketMode)) {
+    yield `${name}.LocalBindSocketMode must be an octal mode from 0 to 0777, not ${JSON.stringify(LocalBindSocketMode)}`
+  }
+  yield* upstreamConfigProblems(`${name}.Config`, upstream.Config)
+}
+
+function socketPathProblem(path: string): string | undefined {
+  if (Buffer.byteLength(path) > MAX_SOCKET_PATH_BYTES) return `must be ${MAX_SOCKET_PATH_BYTES} bytes or fewer`
+  return controlCharacterProblem(path)
+}

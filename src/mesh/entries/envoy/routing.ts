@@ -1,0 +1,176 @@
+/**
+ * What Envoy would reject in intentions, routers, splitters, resolvers and HTTP routes.
+ */
+import type {
+  HttpPermission,
+  HttpRoute,
+  JwtRequirement,
+  LoadBalancer,
+  RouteDestination,
+  RouteHttpMatch,
+  ServiceIntentions,
+  ServiceResolver,
+  ServiceRouter,
+  ServiceSplitter,
+} from '#codec'
+import { controlCharacterProblem, headerNameProblem, methodProblem, rangeProblem } from '../field-checks.ts'
+import { domainProblem } from './gateways.ts'
+import {
+  addedHeaderCountProblems,
+  bothHeaderProblems,
+  durationProblem,
+  type EntryCheck,
+  field,
+  headerChangeProblems,
+  items,
+  type Problems,
+  required,
+  uint32Problem,
+} from './values.ts'
+
+const MAX_QUERY_NAME_BYTES = 1024
+/** Envoy's default for the smallest ring, and its default and limit for the largest. */
+const RING_SIZE = { min: 1024, max: 8_388_608 }
+/** Envoy draws this many endpoints for every request, so a large count stalls the proxies of all callers. */
+const MAX_CHOICE_COUNT = 10_000
+
+export function* intentionProblems(entry: ServiceIntentions, check: EntryCheck): Problems {
+  yield* claimProblems('JWT', entry.JWT)
+  for (const [source, { Permissions }] of items('Sources', entry.Sources)) {
+    for (const [at, { HTTP, JWT }] of items(`${source}.Permissions`, Permissions)) {
+      if (HTTP) yield* requestMatchProblems(`${at}.HTTP`, HTTP, check)
+      yield* claimProblems(`${at}.JWT`, JWT)
+    }
+  }
+}
+
+function* claimProblems(name: string, requirement: JwtRequirement | null): Problems {
+  for (const [provider, { VerifyClaims }] of items(`${name}.Providers`, requirement?.Providers)) {
+    for (const [claim, { Path }] of items(`${provider}.VerifyClaims`, VerifyClaims)) {
+      for (const [at, key] of items(`${claim}.Path`, Path)) yield* field(at, required(key))
+    }
+  }
+}
+
+function* requestMatchProblems(name: string, match: HttpPermission | RouteHttpMatch, check: EntryCheck): Problems {
+  const ignoresCase = 'CaseInsensitive' in match && match.CaseInsensitive && match.PathRegex !== ''
+  yield* check.regex(`${name}.PathRegex`, `${ignoresCase ? '(?i)' : ''}${match.PathRegex}`)
+  for (const [at, { Name, Regex }] of items<{ Name: string; Regex: string }>(`${name}.Header`, match.Header)) {
+    yield* field(`${at}.Name`, headerNameProblem(Name))
+    yield* check.regex(`${at}.Regex`, Regex)
+  }
+  for (const [at, method] of items(`${name}.Methods`, match.Methods)) yield* field(at, methodProblem(method))
+  yield* check.regex(`${name}.Methods`, (match.Methods ?? []).filter((each) => !methodProblem(each)).join('|'))
+}
+
+function queryNameProblem(name: string): string | undefined {
+  return Buffer.byteLength(name) > MAX_QUERY_NAME_BYTES
+    ? `must be ${MAX_QUERY_NAME_BYTES} bytes or fewer`
+    : required(name)
+}
+
+function* retryProblems(name: string, retry: Pick<RouteDestination, 'NumRetries' | 'RetryOnStatusCodes'>): Problems {
+  yield* field(`${name}.NumRetries`, uint32Problem(retry.NumRetries))
+  for (const [at, code] of items(`${name}.RetryOnStatusCodes`, retry.RetryOnStatusCodes)) {
+    yield* field(at, uint32Problem(code))
+  }
+}
+
+export function* routerProblems(entry: ServiceRouter, check: EntryCheck): Problems {
+  for (const [route, { Match, Destination }] of items('Routes', entry.Routes)) {
+    if (Match?.HTTP) yield* requestMatchProblems(`${route}.Match.HTTP`, Match.HTTP, check)
+    for (const [at, { Name, Regex }] of items(`${route}.Match.HTTP.QueryParam`, Match?.HTTP?.QueryParam)) {
+      yield* field(`${at}.Name`, queryNameProblem(Name))
+      yield* check.regex(`${at}.Regex`, Regex)
+    }
+    if (Destination === null) continue
+    const at = `${route}.Destination`
+    yield* check.service(`${at}.Service`, Destination.Service || entry.Name, { subset: Destination.ServiceSubset })
+    yield* field(`${at}.PrefixRewrite`, controlCharacterProblem(Destination.PrefixRewrite))
+    yield* retryProblems(at, Destination)
+    yield* bothHeaderProblems(at, Destination)
+  }
+}
+
+export function* splitterProblems(entry: ServiceSplitter, check: EntryCheck): Problems {
+  for (const [at, split] of items('Splits', entry.Splits)) {
+    yield* check.service(`${at}.Service`, split.Service || entry.Name, { subset: split.ServiceSubset })
+    yield* bothHeaderProblems(at, split)
+  }
+}
+
+export function* resolverProblems(entry: ServiceResolver, check: EntryCheck): Problems {
+  const target = (at: string, to: { Service: string; ServiceSubset: string; Datacenter: string }) =>
+    check.service(at, to.Service || entry.Name, { subset: to.ServiceSubset, datacenter: to.Datacenter })
+  yield* field('ConnectTimeout', durationProblem(entry.ConnectTimeout))
+  for (const subset of Object.keys(entry.Subsets ?? {})) {
+    yield* check.service(`Subsets[${JSON.stringify(subset)}]`, entry.Name, { subset })
+  }
+  if (entry.Redirect) yield* target('Redirect', entry.Redirect)
+  for (const [key, failover] of Object.entries(entry.Failover ?? {})) {
+    const name = `Failover[${JSON.stringify(key)}]`
+    for (const Datacenter of failover.Datacenters ?? ['']) yield* target(name, { ...failover, Datacenter })
+    for (const [at, to] of items(`${name}.Targets`, failover.Targets)) yield* target(at, to)
+  }
+  if (entry.LoadBalancer) yield* balancerProblems(entry.LoadBalancer)
+}
+
+function* balancerProblems({ RingHashConfig: ring, LeastRequestConfig: least, HashPolicies }: LoadBalancer): Problems {
+  const [min, max] = [ring?.MinimumRingSize || RING_SIZE.min, ring?.MaximumRingSize || RING_SIZE.max]
+  yield* field('LoadBalancer.RingHashConfig.MinimumRingSize', rangeProblem(min, 1, RING_SIZE.max))
+  yield* field('LoadBalancer.RingHashConfig.MaximumRingSize', rangeProblem(max, min, RING_SIZE.max))
+  if (least?.ChoiceCount) {
+    yield* field('LoadBalancer.LeastRequestConfig.ChoiceCount', rangeProblem(least.ChoiceCount, 2, MAX_CHOICE_COUNT))
+  }
+  for (const [at, { Field, FieldValue, CookieConfig }] of items('LoadBalancer.HashPolicies', HashPolicies)) {
+    yield* field(`${at}.FieldValue`, (Field === 'header' ? headerNameProblem : controlCharacterProblem)(FieldValue))
+    if (!CookieConfig) continue
+    yield* field(`${at}.CookieConfig.Path`, controlCharacterProblem(CookieConfig.Path))
+    if (CookieConfig.TTL > 0) yield* field(`${at}.CookieConfig.TTL`, durationProblem(CookieConfig.TTL))
+  }
+}
+
+type Rule = NonNullable<HttpRoute['Rules']>[number]
+type Filtered = Pick<Rule, 'Filters' | 'ResponseFilters'>
+
+export function* httpRouteProblems(entry: HttpRoute, check: EntryCheck): Problems {
+  for (const [at, host] of items('Hostnames', entry.Hostnames)) yield* field(at, domainProblem(host))
+  for (const [name, rule] of items('Rules', entry.Rules)) {
+    for (const [at, match] of items(`${name}.Matches`, rule.Matches)) yield* ruleMatchProblems(at, match, check)
+    yield* filterProblems(name, rule)
+    for (const [at, service] of items(`${name}.Services`, rule.Services)) {
+      yield* field(`${at}.Name`, required(service.Name))
+      yield* check.service(`${at}.Name`, service.Name)
+      yield* field(`${at}.Weight`, uint32Problem(service.Weight))
+      yield* filterProblems(at, service)
+    }
+    for (const side of ['Filters', 'ResponseFilters'] as const) {
+      const all = [rule, ...(rule.Services ?? [])].flatMap((each: Filtered) => each[side].Headers ?? [])
+      yield* addedHeaderCountProblems(`${name}.${side}.Headers`, all)
+    }
+  }
+}
+
+function* ruleMatchProblems(name: string, match: NonNullable<Rule['Matches']>[number], check: EntryCheck): Problems {
+  if (match.Path.Match === 'regex') yield* check.regex(`${name}.Path.Value`, match.Path.Value)
+  if (match.Method !== '') yield* field(`${name}.Method`, methodProblem(match.Method))
+  for (const [list, nameProblem] of [
+    ['Headers', headerNameProblem],
+    ['Query', queryNameProblem],
+  ] as const) {
+    for (const [at, { Match, Name, Value }] of items(`${name}.${list}`, match[list])) {
+      yield* field(`${at}.Name`, nameProblem(Name))
+      if (Match === 'regex') yield* check.regex(`${at}.Value`, Value)
+    }
+  }
+}
+
+function* filterProblems(name: string, { Filters, ResponseFilters }: Filtered): Problems {
+  const modifiers = [
+    ...items(`${name}.Filters.Headers`, Filters.Headers),
+    ...items(`${name}.ResponseFilters.Headers`, ResponseFilters.Headers),
+  ]
+  for (const [at, changes] of modifiers) yield* headerChangeProblems(at, changes)
+  yield* field(`${name}.Filters.URLRewrite.Path`, controlCharacterProblem(Filters.URLRewrite?.Path ?? ''))
+  if (Filters.RetryFilter) yield* retryProblems(`${name}.Filters.RetryFilter`, Filters.RetryFilter)
+}

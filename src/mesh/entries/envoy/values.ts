@@ -1,0 +1,137 @@
+/**
+ * Checks of values that several kinds of entries and proxy registrations share. Each yields `<field> <reason>`.
+ */
+import { formatDuration, ipToBytes, type Nanoseconds } from '#base'
+import { FilterWork, type HeaderModifiers } from '#codec'
+import { CIPHER_SUITES } from '#net'
+import { serviceSni } from '../../names.ts'
+import {
+  controlCharacterProblem,
+  headerValueProblem,
+  hostNameProblem,
+  modifiedHeaderProblem,
+  rangeProblem,
+  regexProblem,
+} from '../field-checks.ts'
+import { formatStringProblem } from '../format-string.ts'
+
+/** Problems, each as a sentence that names the field. */
+export type Problems = Generator<string>
+
+export const MAX_UINT32 = 2 ** 32 - 1
+/** Envoy rejects durations of about 292 years and more. */
+export const MAX_DURATION_MS = 9e12
+const NS_PER_MS = 1e6
+/** Envoy's limit for the headers that one route, virtual host or weighted cluster adds. */
+const MAX_ADDED_HEADERS = 1000
+const MAX_SNI_BYTES = 255
+/** Work on all patterns of one entry: enough for some ten thousand ordinary ones. */
+const MAX_PATTERN_STEPS = 20_000_000
+const MAX_SHOWN_CHARACTERS = 100
+/** Every trust domain has this length. */
+export const SOME_TRUST_DOMAIN = '00000000-0000-0000-0000-000000000000.consul'
+
+/** State of the check of one entry. */
+export class EntryCheck {
+  readonly datacenter: string
+  readonly #work = new FilterWork(MAX_PATTERN_STEPS)
+  readonly #patterns = new Map<string, string | undefined>()
+
+  constructor(datacenter: string) {
+    this.datacenter = datacenter
+  }
+
+  /** Checks a pattern; an empty one is not set. */
+  *regex(name: string, pattern: string): Problems {
+    if (pattern === '') return
+    if (!this.#patterns.has(pattern)) this.#patterns.set(pattern, regexProblem(pattern, this.#work))
+    yield* field(`${name} ${JSON.stringify(pattern.slice(0, MAX_SHOWN_CHARACTERS))}`, this.#patterns.get(pattern))
+  }
+
+  /** Checks a reference to a service. */
+  *service(name: string, service: string, { subset = '', datacenter = '' } = {}): Problems {
+    yield* field(name, serviceNameProblem(service, datacenter || this.datacenter, subset))
+  }
+}
+
+/** Yields the first of the problems of a field, if it has any. */
+export function* field(name: string, ...problems: readonly (string | undefined)[]): Problems {
+  const problem = problems.find((each) => each !== undefined)
+  if (problem !== undefined) yield `${name} ${problem}`
+}
+
+/** The items of a list that are set, each with its field name. */
+export function items<T>(name: string, list: readonly (T | null)[] | null | undefined): (readonly [string, T])[] {
+  return (list ?? []).flatMap((item, index) => (item === null ? [] : [[`${name}[${index}]`, item] as const]))
+}
+
+export const required = (text: string): string | undefined => (text === '' ? 'is required' : undefined)
+export const uint32Problem = (value: number): string | undefined => rangeProblem(value, 0, MAX_UINT32)
+
+/** Checks a duration, where 0 means that none is set. Envoy counts whole milliseconds. */
+export function durationProblem(duration: Nanoseconds): string | undefined {
+  const ms = Number(duration) / NS_PER_MS
+  if (ms === 0 || (ms >= 1 && ms <= MAX_DURATION_MS)) return undefined
+  return `must be from 1ms to ${MAX_DURATION_MS / 3_600_000}h, not ${formatDuration(duration)}`
+}
+
+/** Checks a TLS server name that Envoy sends or matches a filter chain by. */
+export function serverNameProblem(name: string): string | undefined {
+  if (name.includes('*')) return 'must not contain "*"'
+  const bytes = Buffer.byteLength(name)
+  if (bytes > MAX_SNI_BYTES) return `makes a TLS server name of ${bytes} bytes, and the limit is ${MAX_SNI_BYTES}`
+  return controlCharacterProblem(name)
+}
+
+/** Checks that a service can be part of the mesh, where its name becomes a TLS server name. */
+export const serviceNameProblem = (service: string, datacenter: string, subset = ''): string | undefined =>
+  serverNameProblem(serviceSni(SOME_TRUST_DOMAIN, { service, subset, datacenter }))
+
+/** Checks an IP address or a host name. */
+export function addressProblem(address: string): string | undefined {
+  if (ipToBytes(address) !== undefined) return address.includes('%') ? 'must not have an IPv6 zone' : undefined
+  return hostNameProblem(address) && `is neither an IP address nor a host name: ${JSON.stringify(address)}`
+}
+
+/** Checks the headers that are added, set and removed. */
+export function* headerChangeProblems(name: string, changes: HeaderModifiers | null): Problems {
+  if (changes === null) return
+  for (const action of ['Add', 'Set'] as const) {
+    for (const [header, value] of Object.entries(changes[action] ?? {})) {
+      yield* field(`${name}.${action} key`, modifiedHeaderProblem(header))
+      const at = `${name}.${action}[${JSON.stringify(header)}]`
+      yield* field(at, headerValueProblem(value), formatStringProblem(value))
+    }
+  }
+  for (const [at, header] of items(`${name}.Remove`, changes.Remove)) yield* field(at, modifiedHeaderProblem(header))
+  yield* addedHeaderCountProblems(name, [changes])
+}
+
+/** Checks how many headers some modifiers add together. */
+export function* addedHeaderCountProblems(name: string, all: readonly HeaderModifiers[]): Problems {
+  const count = all.flatMap((each) => [...Object.keys(each.Add ?? {}), ...Object.keys(each.Set ?? {})]).length
+  if (count > MAX_ADDED_HEADERS) yield `${name} must add and set ${MAX_ADDED_HEADERS} headers or fewer`
+}
+
+/** Checks `RequestHeaders` and `ResponseHeaders`. */
+export function* bothHeaderProblems(
+  name: string,
+  changes: { readonly RequestHeaders: HeaderModifiers | null; readonly ResponseHeaders: HeaderModifiers | null },
+): Problems {
+  yield* headerChangeProblems(`${name}.RequestHeaders`, changes.RequestHeaders)
+  yield* headerChangeProblems(`${name}.ResponseHeaders`, changes.ResponseHeaders)
+}
+
+/** TLS 1.2 suites that OpenSSL has and Envoy lacks. */
+const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
+
+/** Checks that Envoy has one of some suites. It ignores the others, or gets the list as it is if it has OpenSSL's names. */
+export function cipherSuitesProblem(suites: readonly string[] | null): string | undefined {
+  const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
+  const names = suites ?? []
+  if (names.some((name) => supported.has(CIPHER_SUITES[name] ?? ''))) return undefined
+  if (names.flatMap((name) => name.replace(/^\[(.*)\]$/, '$1').split('|')).every((name) => supported.has(name))) {
+    return undefined
+  }
+  return `has no cipher suite that Envoy supports: ${JSON.stringify(names)}`
+}
