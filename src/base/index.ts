@@ -12,6 +12,7 @@ export {
   parseHostPort,
 } from './addresses.ts'
 export { Backoff, type BackoffLimits, backoffMs } from './backoff.ts'
+export { cgroupLimits } from './cgroup.ts'
 export {
   aborted,
   type Clock,
@@ -45,10 +46,10 @@ export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
 export { type InNetworks, isNetwork, networksOf } from './networks.ts'
 export { onFirstUse } from './on-first-use.ts'
 export { Pause } from './pause.ts'
-export { busyShare, CORES, ProcessUse } from './process-use.ts'
+export { busyShare, CORES, ProcessUse, residentBytes } from './process-use.ts'
 export { endWithUs, FirstBytes, type ProgramEnd, runProgram } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
-export { collectAtRest, ownHeap } from './resting-heap.ts'
+export { collectAtRest, ownHeap, youngCollector } from './resting-heap.ts'
 export { SharedBytes } from './shared-bytes.ts'
 export { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from './version.ts'
 export { visibleText } from './visible-text.ts'

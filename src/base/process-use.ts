@@ -10,6 +10,11 @@ const NS_PER_MS = 1e6
 /** How many threads can work at one time, as far as this process may use the machine. */
 export const CORES = availableParallelism()
 
+/** Resident memory of the whole process. */
+export function residentBytes(): number {
+  return process.memoryUsage.rss()
+}
+
 /** Returns a function that tells for which share of the time since its last call this thread was busy. */
 export function busyShare(): () => number {
   let before = performance.eventLoopUtilization()

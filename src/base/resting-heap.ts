@@ -35,6 +35,20 @@ export function ownHeap(): Heap | undefined {
   return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect }
 }
 
+/**
+ * Returns a counter of short-lived buffers that collects the young generation after every `limitBytes`. V8 by itself lets tens of
+ * megabytes of them pile up in each thread. Does nothing without `--expose-gc`.
+ */
+export function youngCollector(limitBytes: number): (bytes: number) => void {
+  let counted = 0
+  return (bytes) => {
+    counted += bytes
+    if (counted < limitBytes) return
+    counted = 0
+    globalThis.gc?.({ type: 'minor', execution: 'sync' })
+  }
+}
+
 /** Collects whenever a small heap has grown and the thread has been at rest, until the timer is cancelled. */
 export function collectAtRest(heap: Heap, clock: Clock): Timer {
   let leastBytes = 0

@@ -1,0 +1,74 @@
+/**
+ * The CPU and memory limits of this process's cgroup, v1 or v2. Node misses v1 CPU quotas and the limits of parent groups, such as
+ * a pod's or a systemd slice's.
+ *
+ * Source: cgroups(7), proc_pid_mountinfo(5); the kernel's documentation of the cpu and memory controllers.
+ */
+import { readFileSync } from 'node:fs'
+import { posix } from 'node:path'
+
+/** The lowest limits of a cgroup and its ancestors; infinite where there is none. */
+export interface CgroupLimits {
+  /** CPU quota divided by its period; may be a fraction. */
+  readonly cores: number
+  readonly memoryBytes: number
+}
+
+/** Returns a file's text, or '' if it cannot be read. */
+type ReadFile = (path: string) => string
+
+/** cgroup v1 reports "no limit" as a number near 2^63. */
+const NO_LIMIT_FROM = 2 ** 62
+
+/** Reads the limits as they are now: an operator or the kubelet can change them while the process runs. */
+export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
+  const cores = groupsOf('cpu', read).flatMap((group) => {
+    const [quota, period] = read(`${group}/cpu.max`).split(' ')
+    const v1 = Number(read(`${group}/cpu.cfs_quota_us`)) / Number(read(`${group}/cpu.cfs_period_us`))
+    return [Number(quota) / Number(period), v1]
+  })
+  const memory = groupsOf('memory', read).flatMap((group) => [
+    ...['memory.max', 'memory.high', 'memory.limit_in_bytes'].map((file) => Number(read(`${group}/${file}`))),
+    // Includes the ancestors that a container cannot see.
+    Number(/^hierarchical_memory_limit (\d+)$/m.exec(read(`${group}/memory.stat`))?.[1]),
+  ])
+  return { cores: lowest(cores), memoryBytes: lowest(memory) }
+}
+
+const lowest = (limits: readonly number[]): number =>
+  Math.min(...limits.filter((limit) => limit > 0 && limit < NO_LIMIT_FROM))
+
+/** The directories of this process's group and of its visible ancestors, in the hierarchy that has `controller`. */
+function groupsOf(controller: string, read: ReadFile): string[] {
+  const memberships = read('/proc/self/cgroup')
+    .split('\n')
+    .map((line) => /^\d+:([^:]*):(.*)$/.exec(line) ?? [])
+  const v1 = memberships.find(([, controllers]) => controllers?.split(',').includes(controller))
+  const path = (v1 ?? memberships.find(([, controllers]) => controllers === ''))?.[2]
+  if (path === undefined) return []
+  return read('/proc/self/mountinfo')
+    .split('\n')
+    .flatMap((line) => {
+      const [mount = '', fileSystem = ''] = line.split(' - ')
+      const [type, , options = ''] = fileSystem.split(' ')
+      const isHierarchy = v1 ? type === 'cgroup' && options.split(',').includes(controller) : type === 'cgroup2'
+      if (!isHierarchy) return []
+      const [, , , root = '', mountPoint = ''] = mount.split(' ').map(unescaped)
+      // A container's mount often starts at its own group.
+      const below = posix.relative(root, path).split('/').filter(Boolean)
+      const names = below.includes('..') ? [] : below
+      return [mountPoint, ...names.map((_, at) => posix.join(mountPoint, ...names.slice(0, at + 1)))]
+    })
+}
+
+/** mountinfo escapes spaces and backslashes in octal; systemd's group names contain backslashes. */
+const unescaped = (field: string): string =>
+  field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
+
+function readOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch {
+    return ''
+  }
+}
