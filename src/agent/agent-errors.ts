@@ -56,6 +56,13 @@ export const agentError = errorTable({
     hint: ({ kept }: { kept: string; configured: string }) =>
       `to take it along, start with the settings from before, "hanse snapshot save data.snap", move "${kept}" away, start with the new ones, and "hanse snapshot restore data.snap"; to begin anew, only move it away`,
   },
+  DATA_OF_CONSUL: {
+    status: 500,
+    message: ({ path }: { path: string }) =>
+      `Cannot use data directory "${path}": it holds the Raft data of a Consul server, which Hanse cannot read (see docs/moving-from-consul.md)`,
+    hint: () =>
+      'follow that page, and give Hanse a data_dir of its own; if this server has run Hanse before and the data of Consul is no longer needed, move "raft" out of the directory',
+  },
   OTHER_DATA: {
     status: 500,
     message: (facts: {

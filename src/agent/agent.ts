@@ -20,7 +20,7 @@ import { Shutdown } from './shutdown.ts'
 import { Started } from './started.ts'
 import { statsdSenders } from './statsd.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
-import { locateStore } from './store/location.ts'
+import { checkNotConsulData, locateStore } from './store/location.ts'
 import { startUserServers } from './user-servers.ts'
 import { ownAccess, Watches } from './watches.ts'
 
@@ -69,6 +69,7 @@ export interface Agent {
 export async function startServer(options: AgentOptions, dependencies: AgentDependencies): Promise<Agent> {
   const { config } = options
   const settings = settingsOf(config, dependencies.clock)
+  checkNotConsulData(config)
   const started = new Started(dependencies.logSink.logger('agent'))
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
   try {

@@ -2,6 +2,7 @@
  * agent/: configuration, this agent's services and checks, and the one place where a server is put together.
  */
 export type { Agent } from './agent.ts'
+export { AgentTokens } from './agent-tokens.ts'
 export { separateFlags } from './config/flags.ts'
 export { followFiles } from './config/follow-files.ts'
 export { type LoadedConfig, loadConfig } from './config/load.ts'
@@ -9,4 +10,4 @@ export type { LogRotation } from './config/runtime.ts'
 export { holdDefinitionsOnly, readServiceFiles } from './config/service-file.ts'
 export { checkPrograms, readNamedFiles } from './named-files.ts'
 export { startAgent } from './start-agent.ts'
-export { hasServerData } from './store/location.ts'
+export { checkNotConsulData, hasServerData } from './store/location.ts'

@@ -24,7 +24,8 @@ an agent starts with on this machine, if its ports are free and its directories 
   rawArgs: true,
   async run({ args: words, print, warn, signal }) {
     // The reader that the agent itself has, so that both take the same; loaded only where it is needed.
-    const { checkPrograms, holdDefinitionsOnly, loadConfig, readNamedFiles, separateFlags } = await import('#agent')
+    const { checkNotConsulData, checkPrograms, holdDefinitionsOnly, loadConfig, readNamedFiles, separateFlags } =
+      await import('#agent')
     const isOwn = (word: string) => /^--?quiet(=|$)/.test(word)
     const own = parseFlags(words.filter(isOwn), command.flags)
     const { flags, rest: paths } = separateFlags(
@@ -35,6 +36,7 @@ an agent starts with on this machine, if its ports are free and its directories 
     try {
       const { config, warnings } = loadConfig({ paths, args: flags })
       readNamedFiles(config, systemClock)
+      checkNotConsulData(config)
       await checkPrograms(config, signal)
       const { dataDir, encrypt, disableKeyringFile } = config
       const unused = disableKeyringFile ? undefined : await unusedKeyWarning(dataDir, encrypt)

@@ -134,6 +134,19 @@ test('agent refuses a data directory that is a file', async () => {
   assert.equal(readFileSync(path, 'utf8'), 'a file')
 })
 
+test('agent and validate reject the data directory of a Consul server, and write nothing there', async () => {
+  for (const log of ['raft.db', 'wal']) {
+    const path = join(directory, `consul-${log}`)
+    mkdirSync(join(path, 'raft'), { recursive: true })
+    writeFileSync(join(path, 'raft', log), '')
+    const started = await startFails({ data_dir: path })
+    const validated = await runProgram(['validate', join(directory, 'server.json')])
+    assert.equal(validated.code, 1)
+    for (const { stderr } of [started, validated]) assert.match(stderr, /Consul server.*docs\/moving-from-consul\.md/)
+    assert.deepEqual(readdirSync(path), ['raft'])
+  }
+})
+
 test('agent refuses a data directory that it may not write', async () => {
   const path = join(directory, 'locked')
   mkdirSync(path)

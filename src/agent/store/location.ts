@@ -12,12 +12,29 @@ import type { Clock, Logger, Metrics } from '#base'
 import { State } from '#state'
 import { type Content, type Engine, openSqlite } from '#store'
 import { agentError } from '../agent-errors.ts'
-import type { StoreConfig } from '../config/runtime.ts'
+import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { etcdRecordState } from '../etcd/record.ts'
+import { hasRecoveryToken } from '../recovery-token.ts'
 
 /** Whether a data directory has data of a server, in whichever store. */
 export function hasServerData(dataDir: string): boolean {
   return existsSync(join(embeddedStoreIn(dataDir), 'store.db')) || etcdRecordState(dataDir) !== 'none'
+}
+
+/** What a Consul server keeps its Raft log in: BoltDB, or the WAL backend. */
+const CONSUL_RAFT_LOGS = ['raft.db', 'wal']
+
+/**
+ * Rejects the data directory of a Consul server. Hanse cannot read it, and would start an empty datacenter with that server's
+ * identity, which secondaries would then replicate. A directory in which Hanse has run already is accepted.
+ *
+ * @throws DATA_OF_CONSUL
+ */
+export function checkNotConsulData({ dataDir, store }: Pick<RuntimeConfig, 'dataDir' | 'store'>): void {
+  if (dataDir === '' || !CONSUL_RAFT_LOGS.some((name) => existsSync(join(dataDir, 'raft', name)))) return
+  // With an external etcd, the recovery token is the only file that Consul does not write as well.
+  if (hasServerData(dataDir) || (store.kind === 'named-etcd' && hasRecoveryToken(dataDir))) return
+  throw agentError('DATA_OF_CONSUL', { path: dataDir })
 }
 
 /** The store to open, and the data to move into it first, where there is some. */
