@@ -150,3 +150,15 @@ test('federation import says what becomes of the data of a datacenter that joins
   rmSync(join(directory, 'federation.json'))
   assert.match((await joins()).both, note)
 })
+
+test('federation import warns when a persisted replication token takes precedence over the imported one', async () => {
+  const directory = join(base, 'persists')
+  mkdirSync(directory)
+  const data = mkdtempSync(join(base, 'data-'))
+  const own = { data_dir: data, bind_addr: '127.0.0.1', server: true, acl: { enable_token_persistence: true } }
+  writeFileSync(join(directory, 'server.json'), JSON.stringify(own))
+  const output = async () => (await imports({}, { into: 'persists', more: ['-force'] })).both
+  assert.doesNotMatch(await output(), /set-agent-token/)
+  writeFileSync(join(data, 'acl-tokens.json'), JSON.stringify({ format: 2, replication: 'set-over-http' }))
+  assert.match(await output(), /will not use the imported replication token/)
+})

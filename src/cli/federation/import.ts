@@ -5,7 +5,8 @@
  * The key of the certificate authority signs the server's certificate here and is not written: a server needs it no more.
  */
 import { join, resolve } from 'node:path'
-import { systemClock } from '#base'
+import type { LoadedConfig } from '#agent'
+import { silentLogger, systemClock } from '#base'
 import { createCertificate } from '#codec'
 import {
   type FederationSecret,
@@ -66,11 +67,11 @@ function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): re
   ]
 }
 
-/** The data directory of a server that is configured there; undefined where its configuration is not whole yet. */
-async function dataDirOf(directory: string): Promise<string | undefined> {
+/** The configuration of the server in a directory; undefined where it is not complete yet. */
+async function configOf(directory: string): Promise<LoadedConfig['config'] | undefined> {
   const { loadConfig } = await import('#agent')
   try {
-    return loadConfig({ paths: [directory] }).config.dataDir
+    return loadConfig({ paths: [directory] }).config
   } catch {
     return undefined
   }
@@ -84,6 +85,15 @@ async function ownDataNote(dataDir: string | undefined): Promise<string | undefi
   const { hasServerData } = await import('#agent')
   if (!dataDir || !hasServerData(dataDir)) return undefined
   return `The data directory "${dataDir}" has data already. Intentions, other config entries, policies and roles that this datacenter has made by itself stay, and nothing is copied from the primary until you decide: \`hanse federation status\` says so once the server runs`
+}
+
+/** Warns where a replication token that was set over HTTP, and persisted, takes precedence over the imported one. */
+async function unusedTokenWarning(config: LoadedConfig['config'] | undefined): Promise<string | undefined> {
+  if (!config?.dataDir || !config.acl.tokens['replication']) return undefined
+  const { AgentTokens } = await import('#agent')
+  const options = { dataDir: config.dataDir, persist: config.acl.enableTokenPersistence, configured: config.acl.tokens }
+  if (new AgentTokens(options, silentLogger).isConfigured('replication')) return undefined
+  return 'The server will not use the imported replication token: one that was set with `hanse acl set-agent-token replication` takes precedence, also after a restart. Set the new token with that command'
 }
 
 export const command: Command = {
@@ -121,11 +131,13 @@ ends; delete the secret afterwards.`,
     const files = filesOf(secret, datacenter, flags)
     const outcomes = writeFileSet(files, { replace: flags.bool('force') })
     for (const [index, { path }] of files.entries()) print(`==> ${SAID[outcomes[index] ?? 'saved']} ${path}`)
-    const dataDir = await dataDirOf(directory)
+    const config = await configOf(directory)
+    const dataDir = config?.dataDir
     // With settings that were there before it may be a secondary already, whose data are copies.
     const isNew = outcomes.at(-1) === 'saved'
     const warnings = [
       await unusedKeyWarning(dataDir, secret.gossipEncryptionKey),
+      await unusedTokenWarning(config),
       isNew ? await ownDataNote(dataDir) : undefined,
     ]
     for (const warning of warnings) if (warning !== undefined) warn(warning)
