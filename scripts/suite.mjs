@@ -4,7 +4,7 @@
  *
  * Each says what it needs, installs what is missing (from the distribution's packages when it may: root, apt-get), and
  * otherwise stops with the command to run. It does not skip: a suite that did not run is a failure. With `--prepare` it only
- * installs, which two suites cannot do at the same time.
+ * installs, which two suites cannot do at the same time. With `--all` it also runs the files that are otherwise left to `.ci/long`.
  */
 import { existsSync } from 'node:fs'
 import { delimiter, isAbsolute } from 'node:path'
@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util'
 import { installEtcd } from './etcd.mjs'
 import { installBuild, NEWEST_ETCD, PORCUPINE } from './go-builds.mjs'
 import { harnessFolder, installHarness, OF_ONE_CLUSTER, prepareClusters } from './kube-clusters.mjs'
+import { LONG_TESTS } from './long-tests.mjs'
 import { ensurePackages } from './packages.mjs'
 import { capture, isInPath } from './processes.mjs'
 import { added, conclude, runTests, testFiles } from './test-runs.mjs'
@@ -90,13 +91,13 @@ const SYSTEM_FOLDERS = ['/usr/sbin', '/sbin', '/usr/local/sbin']
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
-  options: { contexts: { type: 'string' }, prepare: { type: 'boolean' } },
+  options: { contexts: { type: 'string' }, prepare: { type: 'boolean' }, all: { type: 'boolean' } },
 })
 const [name = '', ...only] = positionals
 const suite = Object.hasOwn(SUITES, name) ? SUITES[name] : undefined
 if (suite === undefined) {
   process.stderr.write(
-    `usage: node scripts/suite.mjs ${Object.keys(SUITES).join('|')} [--prepare] [--contexts A,B] [FILE…]\n`,
+    `usage: node scripts/suite.mjs ${Object.keys(SUITES).join('|')} [--prepare] [--all] [--contexts A,B] [FILE…]\n`,
   )
   process.exit(2)
 }
@@ -141,7 +142,11 @@ for (const [program, build] of Object.entries(suite.builds ?? {})) {
 if (options.prepare) process.exit(suite.clusters ? await installHarness() : 0)
 await ensurePackages()
 const beside = suite.beside ? testFiles(suite.beside, { deep: true, ending: '.suite.ts' }) : []
-const files = [...beside, ...testFiles(`test/${name}`)].filter((file) => only.length === 0 || only.includes(file))
+const found = [...beside, ...testFiles(`test/${name}`)]
+const isShort = only.length === 0 && !options.all && process.env.HANSE_LONG !== '1'
+const deferred = isShort ? found.filter((file) => LONG_TESTS.includes(file)) : []
+if (deferred.length > 0) say(`Left to .ci/long, or to --all: ${deferred.join(', ')}`)
+const files = found.filter((file) => (only.length === 0 ? !deferred.includes(file) : only.includes(file)))
 const clusters = suite.clusters ? await prepareClusters(options.contexts) : undefined
 if (clusters?.problem) stop(`cannot run suite "${name}": ${clusters.problem}`, clusters.hint)
 const runnable = files.filter((file) => !clusters?.leftOut?.includes(file))

@@ -15,7 +15,7 @@ import { root, runPinnedNodeInGroup } from './processes.mjs'
 const TEST_TIMEOUT_MS = process.env.HANSE_LONG === '1' ? 14_400_000 : 300_000
 /** Files that are run once more; where more have failed, chance is not the reason. */
 const MAX_REPEATED_FILES = 40
-const SLOWEST_FILES = 8
+const SLOWEST_FILES = 20
 
 /** @typedef {{ passed: number, failed: number, ms: number }} Counts - `ms`: what its tests took */
 /** @typedef {{ passed: number, failed: number, flaky: string[], broken: string[], times: [string, number][] }} Totals */

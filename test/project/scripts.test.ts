@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import {
   chmodSync,
   copyFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -167,15 +168,15 @@ test('the lock file pins one Node version for all platforms, and says nothing ab
 })
 
 /** Runs `.ci/run` with an npm that does nothing but tell of two tests, of which one fails in the suite that is named. */
-function runCi(t: TestContext, failing = 'none') {
+function runCi(t: TestContext, failing = 'none', script = '.ci/run') {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const npm = `echo "$*" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
+  const npm = `echo "$*\${HANSE_LONG:+ (long)}" >> "$0.calls"; [ "$2" = ${failing} ] && echo '1 passed, 1 failed' || echo '2 passed, 0 failed'`
   for (const [name, program] of Object.entries({ npm, node: 'echo 24' })) {
     writeFileSync(join(folder, name), `#!/bin/sh\n${program}\n`, { mode: 0o700 })
   }
-  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}` }
-  const { status, stdout } = spawnSync(join(root, '.ci/run'), { encoding: 'utf8', env })
+  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}`, HANSE_LONG: '' }
+  const { status, stdout } = spawnSync(join(root, script), { encoding: 'utf8', env })
   const calls = readFileSync(join(folder, 'npm.calls'), 'utf8').trim().split('\n')
   return { status, calls, last: stdout.trim().split('\n').at(-1) }
 }
@@ -194,13 +195,30 @@ test('.ci/run runs npm test and then every other suite, and counts also those th
   }
 })
 
+test('.ci/long runs the same suites in their long form, and the files that are left to it exist', async (t) => {
+  const { status, calls } = runCi(t, 'none', '.ci/long')
+  assert.equal(status, 0)
+  assert.deepEqual(
+    calls.sort(),
+    runCi(t)
+      .calls.map((call) => `${call} (long)`)
+      .sort(),
+  )
+  assert.equal(runCi(t, 'test:kube', '.ci/long').status, 1)
+  const { LONG_TESTS } = await import(join(root, 'scripts/long-tests.mjs'))
+  assert.deepEqual(
+    LONG_TESTS.filter((file: string) => !existsSync(join(root, file))),
+    [],
+  )
+})
+
 test('.ci/run gives a suite its budget, and what is left of less than 75 minutes where that is less', () => {
   const text = readFileSync(join(root, '.ci/run'), 'utf8')
   const [total] = /^TOTAL_MINUTES=\d+$/m.exec(text) ?? []
   const [budgetOf] = /^budget_of\(\) \{$[\s\S]*?^\}$/m.exec(text) ?? []
   const budgets = (...afterMinutes: readonly number[]) =>
     afterMinutes.map((after) => {
-      const program = `${total}\n${budgetOf}\nSECONDS=${after * 60}\nbudget_of 45`
+      const program = `HANSE_LONG=\n${total}\n${budgetOf}\nSECONDS=${after * 60}\nbudget_of 45`
       return Number.parseInt(spawnSync('bash', ['-c', program], { encoding: 'utf8' }).stdout, 10) / 60
     })
   const [whole, rest, none] = budgets(20, 60, 80)
