@@ -76,3 +76,28 @@ test('a port is opened once, and one that is to be encrypted only with a certifi
     ['/shop.crt'],
   )
 })
+
+test('the most specific listener owns a host, with or without a route for it', () => {
+  const at = (SectionName: string, service: string, ...Hostnames: readonly string[]) =>
+    route(`${SectionName}-${service}`, {
+      ...{ Parents: [{ Kind: 'api-gateway', Name: 'gw', SectionName }], Hostnames },
+      Rules: [{ Services: [{ Name: service }] }],
+    })
+  const { listeners, upstreams } = planned(
+    gateway(
+      listener({ Name: 'teams', Hostname: '*.example.com' }),
+      listener({ Name: 'pay', Hostname: 'pay.example.com' }),
+      listener({ Name: 'bank', Hostname: '*.bank.example.com' }),
+    ),
+    at('teams', 'blog', '*.example.com', 'pay.example.com', 'a.bank.example.com'),
+    at('pay', 'payments'),
+  )
+  const servicesOf = (id: string) =>
+    Object.values(upstreams.find(({ ID }) => ID === id)?.Chain.Nodes ?? {}).flatMap((node) =>
+      (node?.Routes ?? []).map((each) => /:(\w+)/.exec(each?.NextNode ?? '')?.[1]),
+    )
+  assert.deepEqual(
+    listeners[0]?.Hosts.map(({ Domains, Upstream }) => [Domains[0], ...servicesOf(Upstream)]),
+    [['*.example.com', 'blog'], ['pay.example.com', 'payments'], ['*.bank.example.com']],
+  )
+})

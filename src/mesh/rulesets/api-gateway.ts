@@ -78,7 +78,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): EntrancePlan {
         ask(service.Name, Name)
         return [{ ...common, Name, Hosts: [hostOf(Name, [])] }]
       }
-      const hosts = same.flatMap((each) => hostsOf(proxy.Service, each))
+      const hosts = same.flatMap((each) => ownedHosts(proxy.Service, each, same))
       for (const { id, host, all, needsToken } of hosts) {
         if (needsToken)
           unsupported.push(`requests for "${host}" at port ${Port}, which need a JSON Web Token, are refused`)
@@ -114,6 +114,31 @@ interface RoutedHost {
   readonly needsToken: boolean
 }
 
+const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname || '*'
+
+/**
+ * The hosts of a listener for which no listener of its port is more specific. A listener's hostname is its own even where it has no
+ * route for it: those requests get a 404, not the routes that others have attached to a wildcard listener.
+ */
+function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
+  const own = hostnameOf(bound)
+  const others = ofPort.map(hostnameOf)
+  const narrower = others.filter((other) => covers(own, other) && !covers(other, own))
+  const hosts = hostsOf(gateway, bound).filter(({ host }) => !narrower.some((other) => covers(other, host)))
+  const hasBroader = others.some((other) => covers(other, own) && !covers(own, other))
+  const isRouted = ofPort.some(
+    (each) =>
+      covers(hostnameOf(each), own) &&
+      covers(own, hostnameOf(each)) &&
+      hostsOf(gateway, each).some(({ host }) => covers(host, own)),
+  )
+  if (!hasBroader || isRouted) return hosts
+  return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [], needsToken: false }]
+}
+
+const hostId = (gateway: string, { Name }: Listener, host: string): string =>
+  `${gateway}-${Name}-${crc32(host).toString(16)}`
+
 /** The hosts at a listener, each with the rules of all routes that are for it. */
 function hostsOf(gateway: string, { listener, http }: BoundListener): readonly RoutedHost[] {
   const own = listener.Hostname || '*'
@@ -125,7 +150,7 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)
   return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
     const all = routes.flatMap(({ rules }) => rules)
-    const id = `${gateway}-${listener.Name}-${crc32(host).toString(16)}`
+    const id = hostId(gateway, listener, host)
     return { id, host, all, needsToken: needsToken || all.some(({ Filters }) => Filters.JWT) }
   })
 }
