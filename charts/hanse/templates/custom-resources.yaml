@@ -1182,6 +1182,10 @@ spec:
                       type: string
                     namespace:
                       type: string
+                      description: There is only "default"
+                    partition:
+                      type: string
+                      description: There is only "default"
                 sources:
                   type: array
                   items:

@@ -16,6 +16,7 @@ import {
   type CustomObject,
   type CustomResourceKind,
   DATACENTER_META,
+  entryNameOf,
   entryOf,
   GROUP,
   KUBERNETES,
@@ -107,21 +108,27 @@ export async function heldEntries(
 async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: Round): Promise<void> {
   const { place, dependencies, held, owners } = round
   try {
-    const entry = entryFor(kind, object, place)
-    if (entry === undefined) return await letGo(kind, object, dependencies)
-    if (held instanceof HanseError) throw held
-    const there = held.get(nameOf(entry))
-    const owner = owners.get(nameOf(entry))
+    const name = entryNameOf(kind, object)
+    const owner = owners.get(name)
+    // An object that was written once keeps its entry when a later release rejects its spec, and takes it along when it is deleted.
+    const hasEntry = object.metadata.finalizers?.includes(FINALIZER) === true
     if (isDeleted(object)) {
+      if (!hasEntry) return
+      if (held instanceof HanseError) throw held
+      const there = held.get(name)
       if (owner === undefined && there !== undefined && isOurs(there, place))
         await removeEntry(there, place, dependencies.client)
       return await letGo(kind, object, dependencies)
     }
+    if (hasEntry && owner === undefined) owners.set(name, object)
+    const entry = entryFor(kind, object, place)
+    if (held instanceof HanseError) throw held
+    const there = held.get(name)
     if (owner !== undefined) {
       const { namespace = '', name } = owner.metadata
       throw new NotSynced('DuplicateError', `${kind.kind} "${namespace}/${name}" is the same config entry and older`)
     }
-    owners.set(nameOf(entry), object)
+    owners.set(name, object)
     await holdBack(kind, object, dependencies.api)
     if (there === undefined || entryHash(there) !== entryHash(entry)) {
       if (there !== undefined) refuseForeign(there, object, place)
@@ -135,12 +142,8 @@ async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: 
   }
 }
 
-/** @returns undefined for an object that is deleted and never stood for an entry @throws NotSynced */
-function entryFor(
-  kind: CustomResourceKind,
-  object: CustomObject,
-  { datacenter }: EntryDatacenters,
-): ConfigEntry | undefined {
+/** @throws NotSynced */
+function entryFor(kind: CustomResourceKind, object: CustomObject, { datacenter }: EntryDatacenters): ConfigEntry {
   const { name } = object.metadata
   try {
     if (kind.onlyName !== undefined && name !== kind.onlyName) {
@@ -148,7 +151,6 @@ function entryFor(
     }
     return entryOf(kind, object, datacenter)
   } catch (error) {
-    if (isDeleted(object)) return undefined
     if (error instanceof NotSynced) throw error
     throw new NotSynced('InvalidSpecError', messageOf(error))
   }
@@ -186,9 +188,10 @@ export async function removeEntry(
   { primaryDatacenter }: EntryDatacenters,
   client: HttpClient,
 ): Promise<void> {
-  await client.expect('DELETE', `/v1/config/${entry.Kind}/${segment(nameOf(entry))}`, {
-    query: { dc: primaryDatacenter },
-  })
+  // Only the version whose owner was checked.
+  const question = { path: `/v1/config/${entry.Kind}/${segment(nameOf(entry))}`, kind: bool }
+  const deleted = await client.send('DELETE', question, { query: { dc: primaryDatacenter, cas: entry.ModifyIndex } })
+  if (!deleted) throw new Error('the config entry was changed at the same moment')
 }
 
 /** Keeps Kubernetes from forgetting the object before its entry is gone. */

@@ -87,7 +87,7 @@ function objectSchema(
 function specSchema({ entryKind }: CustomResourceKind): Schema {
   const { properties, ...rest } = objectSchema(configEntryFields(entryKind), 'spec', NOT_IN_SPEC)
   if (entryKind !== 'service-intentions') return { ...rest, properties }
-  const destination = { type: 'object', properties: { name: { type: 'string' }, namespace: { type: 'string' } } }
+  const destination = { type: 'object', properties: { name: { type: 'string' }, namespace: PLACE, partition: PLACE } }
   return { ...rest, properties: { destination, ...(typeof properties === 'object' ? properties : {}) } }
 }
 

@@ -101,6 +101,12 @@ test('a rule for a namespace or partition that is not there is refused, and does
   assert.equal(refused({ namespace: 'default', partition: 'default' }), undefined)
   assert.equal(refused({ namespace: '*' }), undefined)
   assert.equal(refused({ partition: 'east' }), 'spec.sources[0].partition is "east": there is only "default"')
+  const to = (namespace: string) => {
+    const spec = { destination: { name: 'api', namespace }, sources: [{ name: 'web', action: 'allow' }] }
+    return refusalOf('ServiceIntentions', { metadata: { name: 'api' }, spec }, 'dc1')
+  }
+  assert.equal(to('default'), undefined)
+  assert.equal(to('bank'), 'spec.destination.namespace is "bank": there is only "default"')
   // Kubernetes asks about fields of the definition alone.
   const [version] = (crdManifest(kindOf('ServiceIntentions')) as CustomDefinition).spec.versions
   const { sources } = version?.schema.openAPIV3Schema.properties.spec.properties ?? {}

@@ -81,6 +81,14 @@ function isUsualPlace(spec: object, key: string): boolean {
   return true
 }
 
+/** The name of the entry that an object stands for, whether its spec is valid or not. */
+export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata, spec }: CustomObject): string {
+  if (kind === NAMELESS) return NAMELESS
+  const destination = kind === 'service-intentions' ? spec?.['destination'] : undefined
+  const isNamed = typeof destination === 'object' && destination !== null && 'name' in destination
+  return isNamed ? String(destination.name) : metadata.name
+}
+
 /**
  * The entry that an object stands for, checked.
  *
@@ -95,6 +103,8 @@ export function entryOf(
   const { destination, ...rest } = spec
   const isIntentions = kind.entryKind === 'service-intentions'
   const named = isIntentions && typeof destination === 'object' && destination !== null && 'name' in destination
+  // Intentions for a service of one namespace would apply to the service of that name in all.
+  if (isIntentions) for (const key of Object.keys(destination ?? {})) isUsualPlace(spec, `destination.${key}`)
   const value = {
     ...(isIntentions ? rest : spec),
     Kind: kind.entryKind,
