@@ -28,7 +28,7 @@ rules:
     resources: [gatewayclasses/status, gateways/status, httproutes/status, tcproutes/status]
     verbs: [patch]
   - apiGroups: [""]
-    resources: [namespaces]
+    resources: [namespaces, services]
     verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -60,7 +60,7 @@ rules:
     verbs: [create, patch, delete]
   - apiGroups: [""]
     resources: [serviceaccounts]
-    verbs: [create, delete]
+    verbs: [list, watch, create, delete]
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles]
     resourceNames: [{{ $name }}-api-gateway]

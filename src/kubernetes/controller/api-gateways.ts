@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
-import type { HttpClient } from '#client'
+import { clientError, type HttpClient } from '#client'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryHash } from '#mesh'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
@@ -37,9 +37,17 @@ import {
   type Route,
   TCP_ROUTES,
 } from '../gateway-api/objects.ts'
-import { accepted, GATEWAY_API_META, type GatewayApiPlan, type GatewayPlan, planGateways } from '../gateway-api/plan.ts'
+import {
+  accepted,
+  entryKey,
+  GATEWAY_API_META,
+  type GatewayApiPlan,
+  type GatewayPlan,
+  planGateways,
+} from '../gateway-api/plan.ts'
 import { CONTROLLER_NAME, gatewayStatus, routeStatus, timed } from '../gateway-api/statuses.ts'
-import { CONTENT, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
+import { CONTENT, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
+import type { ServiceNamespaces } from '../injection/injector.ts'
 import { mayJoin } from '../injection/pod-options.ts'
 import { type EntryDatacenters, heldEntries, isOurs, removeEntry, writeEntry } from './config-entries.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
@@ -47,10 +55,11 @@ import type { ControllerSettings, EdgeGateway } from './settings.ts'
 const KIND = 'api-gateway'
 /** In the order in which they are written: what names others comes after them. */
 const ENTRY_KINDS = ['file-system-certificate', KIND, 'http-route', 'tcp-route'] as const
-const RUN_BY = { Deployment: DEPLOYMENTS, Service: SERVICES, ServiceAccount: SERVICE_ACCOUNTS } as const
 /** Secrets may have 1 MiB each. */
 const SECRETS_AT_A_TIME = 20
 const NO_LABELS = {}
+
+const keyOf = (entry: ConfigEntry): string => entryKey(entry.Kind, nameOf(entry))
 
 export class ApiGateways {
   readonly #settings: ControllerSettings
@@ -64,10 +73,17 @@ export class ApiGateways {
   readonly #grants: ObjectCache<ReferenceGrant>
   readonly #namespaces: ObjectCache<KubeObject>
   readonly #certificates: ObjectCache<Secret>
-  readonly #deployments: ObjectCache<KubeObject>
+  /** All of the release's namespace: objects of others must be seen to be left alone. */
+  readonly #workloads: readonly { readonly resource: Resource; readonly cache: ObjectCache<KubeObject> }[]
   readonly #services: ObjectCache<Service>
+  /** The Services of all namespaces. */
+  readonly #backends: ObjectCache<Service>
   readonly #pods: ObjectCache<Pod>
   #plan: GatewayApiPlan | undefined
+  /** The config entries of others, as last read from the servers, and as the plan was made with. */
+  #foreignEntries: ReadonlySet<string> = new Set()
+  #plannedForeignEntries = this.#foreignEntries
+  #hasReadEntries = false
   /** UID of the Role that all this belongs to. */
   #owner: string | undefined
 
@@ -77,17 +93,21 @@ export class ApiGateways {
     this.#onChange = onChange
     const { namespace, release } = settings
     const all = <T extends KubeObject>(resource: Resource) => new ObjectCache<T>({ resource, onChange }, dependencies)
-    const labelSelector = `component=${KIND},release=${release}`
-    const own = <T extends KubeObject>(resource: Resource) =>
-      new ObjectCache<T>({ resource, namespace, labelSelector, onChange }, dependencies)
+    const local = (resource: Resource) => ({
+      resource,
+      cache: new ObjectCache({ resource, namespace, onChange }, dependencies),
+    })
     this.#classes = all(GATEWAY_CLASSES)
     this.#gateways = all(GATEWAYS)
     this.#httpRoutes = all(HTTP_ROUTES)
     this.#grants = all(REFERENCE_GRANTS)
     this.#namespaces = all(NAMESPACES)
-    this.#deployments = own(DEPLOYMENTS)
-    this.#services = own(SERVICES)
-    this.#pods = own(PODS)
+    this.#backends = all(SERVICES)
+    this.#services = new ObjectCache({ resource: SERVICES, namespace, onChange }, dependencies)
+    // Without its ServiceAccount no pod starts.
+    this.#workloads = [local(SERVICE_ACCOUNTS), { resource: SERVICES, cache: this.#services }, local(DEPLOYMENTS)]
+    const labelSelector = `component=${KIND},release=${release}`
+    this.#pods = new ObjectCache({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
     const isKept = (secret: Secret) => ['tls.crt', 'tls.key'].every((key) => secretValue(secret, key) !== undefined)
     const which = { namespace, fieldSelector: NOT_OF_HELM, pageObjects: SECRETS_AT_A_TIME, isKept }
     this.#certificates = new ObjectCache<Secret>({ resource: SECRETS, ...which, onChange }, dependencies)
@@ -98,10 +118,15 @@ export class ApiGateways {
     return this.#there().map((plan) => ({ kind: KIND, name: plan.name, ports: portsOf(plan) }))
   }
 
-  /** Reads what objects say now. @returns whether there are other gateways than before */
-  async read(): Promise<boolean> {
-    const followed = [this.#classes, this.#gateways, this.#httpRoutes, this.#grants, this.#namespaces]
-    const own = [this.#certificates, this.#deployments, this.#services, this.#pods]
+  /**
+   * Reads what objects say now.
+   *
+   * @param podNamespaces - the namespaces whose pods are registered as each service
+   * @returns whether there are other gateways than before
+   */
+  async read(podNamespaces: ServiceNamespaces = new Map()): Promise<boolean> {
+    const followed = [this.#classes, this.#gateways, this.#httpRoutes, this.#grants, this.#namespaces, this.#backends]
+    const own = [this.#certificates, this.#pods, ...this.#workloads.map(({ cache }) => cache)]
     await Promise.all([...followed, ...own].map(({ ready }) => ready))
     await this.#findTcpRoutes()
     const before = this.#plan && this.wanted
@@ -115,63 +140,111 @@ export class ApiGateways {
       httpRoutes: this.#httpRoutes.all,
       tcpRoutes: this.#tcpRoutes?.all ?? [],
       grants: this.#grants.all,
+      services: this.#backends.all.filter(({ metadata }) =>
+        mayJoin(metadata.namespace ?? '', this.#settings.injection),
+      ),
+      podNamespaces,
+      foreignEntries: this.#foreignEntries,
       labelsOf: (namespace) => this.#namespaces.get(namespace)?.metadata.labels ?? NO_LABELS,
       hasCertificate: (secret) => this.#certificates.get(secret) !== undefined,
       refusalOf: (gateway) => this.#refusalOf(gateway),
     })
+    this.#plannedForeignEntries = this.#foreignEntries
     return !isDeepStrictEqual(before, this.wanted)
   }
 
-  /** Makes the cluster run what was read. */
-  async run(): Promise<void> {
+  /** Whether the config entries of others are known. Until then, a new gateway could serve the entry of somebody else's. */
+  get hasReadEntries(): boolean {
+    return this.#hasReadEntries
+  }
+
+  /**
+   * Makes the cluster run what was read. A failure for one gateway does not stop the others.
+   *
+   * @param startsGateways - false: only the gateways that already run are updated
+   * @throws the first failure
+   */
+  async run(startsGateways = true): Promise<void> {
     const { api } = this.#dependencies
-    const { name: prefix, namespace, apiGateways } = this.#settings
+    const { name: prefix, namespace, release } = this.#settings
     const owner = await this.#role()
-    for (const plan of this.#there()) {
-      for (const object of workloadsOf(apiGateways.manifests, plan, owner)) {
-        const { name } = object.metadata
-        if (object.kind === 'ServiceAccount') {
-          // There is nothing in it that could change, and without it no pod comes up.
-          await api.create(SERVICE_ACCOUNTS, object)
-          continue
-        }
-        const resource = object.kind === 'Service' ? SERVICES : DEPLOYMENTS
-        const there = resource === SERVICES ? this.#services.get(name) : this.#deployments.get(name)
-        if (there?.metadata.annotations?.[CONTENT] === object.metadata.annotations?.[CONTENT]) continue
+    const failures: unknown[] = []
+    const there = this.#there()
+    for (const plan of there) {
+      if (!startsGateways && this.#services.get(`${prefix}-${plan.name}`) === undefined) continue
+      await this.#applyWorkloads(plan, owner).catch((error: unknown) => failures.push(error))
+    }
+    const names = new Set(there.map(({ name }) => `${prefix}-${name}`))
+    for (const { resource, cache } of this.#workloads.toReversed()) {
+      for (const object of cache.all) {
+        const { name, deletionTimestamp } = object.metadata
+        if (!isWorkloadOf(release, object) || names.has(name) || deletionTimestamp) continue
+        await api.remove(resource, name, namespace).catch((error: unknown) => failures.push(error))
+      }
+    }
+    if (failures.length > 0) throw failures[0]
+  }
+
+  async #applyWorkloads(plan: GatewayPlan, owner: object): Promise<void> {
+    const { api } = this.#dependencies
+    const { namespace, release, apiGateways } = this.#settings
+    const objects = workloadsOf(apiGateways.manifests, plan, owner)
+    for (const { resource, cache } of this.#workloads) {
+      const object = objects.find(({ kind }) => kind === resource.kind)
+      if (object === undefined) continue
+      const there = cache.get(object.metadata.name, namespace)
+      // It has appeared since the plan was made; the next plan rejects the Gateway.
+      if (there !== undefined && !isWorkloadOf(release, there)) return
+      if (resource === SERVICE_ACCOUNTS) {
+        // Nothing in it can change.
+        if (there === undefined) await api.create(resource, object)
+      } else if (there?.metadata.annotations?.[CONTENT] !== object.metadata.annotations?.[CONTENT]) {
         await api.apply(resource, object)
       }
     }
-    const names = new Set(this.#there().map(({ name }) => `${prefix}-${name}`))
-    for (const { metadata } of [...this.#deployments.all, ...this.#services.all]) {
-      if (names.has(metadata.name) || metadata.deletionTimestamp !== undefined) continue
-      for (const resource of Object.values(RUN_BY)) await api.remove(resource, metadata.name, namespace)
-    }
   }
 
-  /** Writes the config entries of what was read, and takes out those that are no longer wanted. @throws ENTRY_TAKEN */
+  /**
+   * Writes the config entries of what was read, and deletes those that are no longer wanted. An entry that the servers reject does not
+   * stop the others.
+   *
+   * @throws ENTRY_TAKEN; the first failure
+   */
   async write(client: HttpClient): Promise<void> {
     const { datacenter, primaryDatacenter } = this.#settings
     const place: EntryDatacenters = { datacenter, primaryDatacenter: primaryDatacenter || datacenter }
     const isMadeHere = (entry: ConfigEntry) => isOurs(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
-    const left: ConfigEntry[] = []
-    let taken: string | undefined
+    const held = new Map<string, ConfigEntry>()
     for (const entryKind of ENTRY_KINDS) {
-      const held = await heldEntries({ entryKind }, place, client)
-      if (held instanceof HanseError) throw held
-      const wanted = (this.#plan?.entries ?? []).filter(({ Kind }) => Kind === entryKind)
-      for (const entry of wanted) {
-        const there = held.get(nameOf(entry))
-        if (there !== undefined && !isMadeHere(there)) taken ??= `${entryKind}/${nameOf(entry)}`
-        else if (there === undefined || entryHash(there) !== entryHash(entry)) {
-          await writeEntry(entry, there, place, client)
-        }
+      const found = await heldEntries({ entryKind }, place, client)
+      if (found instanceof HanseError) throw found
+      for (const entry of found.values()) held.set(keyOf(entry), entry)
+    }
+    const foreign = new Set([...held].flatMap(([key, entry]) => (isMadeHere(entry) ? [] : [key])))
+    this.#foreignEntries = foreign
+    // An outdated plan could bind routes to the gateway of somebody else.
+    const isOutdated = !isDeepStrictEqual(foreign, this.#plannedForeignEntries)
+    if (isOutdated || !this.#hasReadEntries) this.#onChange()
+    this.#hasReadEntries = true
+    if (isOutdated) return
+    const wanted = new Map((this.#plan?.entries ?? []).map((entry) => [keyOf(entry), entry]))
+    const failures: unknown[] = []
+    const note = (error: unknown) => {
+      if (error instanceof HanseError && !clientError.is(error, 'API_STATUS')) throw error
+      failures.push(error)
+    }
+    for (const [key, entry] of wanted) {
+      const there = held.get(key)
+      if (foreign.has(key)) failures.push(kubernetesError('ENTRY_TAKEN', { entry: key }))
+      else if (there === undefined || entryHash(there) !== entryHash(entry)) {
+        await writeEntry(entry, there, place, client).catch(note)
       }
-      const names = new Set(wanted.map(nameOf))
-      left.push(...[...held.values()].filter((entry) => isMadeHere(entry) && !names.has(nameOf(entry))))
     }
     // What is named by others goes after them.
-    for (const entry of left.reverse()) await removeEntry(entry, place, client)
-    if (taken !== undefined) throw kubernetesError('ENTRY_TAKEN', { entry: taken })
+    for (const [key, entry] of [...held].reverse()) {
+      if (!foreign.has(key) && !wanted.has(key)) await removeEntry(entry, place, client).catch(note)
+    }
+    if (failures.length > 0) throw failures[0]
   }
 
   /** Says in the status of all objects what has become of them. */
@@ -179,6 +252,14 @@ export class ApiGateways {
     const { api, clock } = this.#dependencies
     const { name: prefix } = this.#settings
     const now = kubeTime(clock.wallMs())
+    const failures: unknown[] = []
+    const writeStatus = (resource: Resource, metadata: KubeObject['metadata'], status: object) =>
+      api
+        .apply<KubeObject & { readonly status: object }>(resource, { metadata, status }, 'status')
+        .catch((error: unknown) => {
+          if (!kubernetesError.is(error, 'KUBE_STATUS')) throw error
+          failures.push(error)
+        })
     const say = (resource: Resource, { metadata, status: before = {} }: Gateway | GatewayClass, status: object) => {
       const { name, namespace } = metadata
       const isSaid = Object.entries(status).every(([key, value]) =>
@@ -186,7 +267,7 @@ export class ApiGateways {
       )
       if (isSaid) return
       const target = { name, ...(namespace === undefined ? {} : { namespace }) }
-      return api.apply<KubeObject & { readonly status: object }>(resource, { metadata: target, status }, 'status')
+      return writeStatus(resource, target, status)
     }
     for (const each of this.#classes.all.filter(({ spec }) => spec.controllerName === CONTROLLER_NAME)) {
       const { conditions } = (each.status ?? {}) as { readonly conditions?: Parameters<typeof timed>[1] }
@@ -206,12 +287,9 @@ export class ApiGateways {
       if (parents === undefined) continue
       const { name, namespace = '' } = plan.route.metadata
       const resource = plan.kind === 'HTTPRoute' ? HTTP_ROUTES : TCP_ROUTES
-      await api.apply<KubeObject & { readonly status: object }>(
-        resource,
-        { metadata: { name, namespace }, status: { parents } },
-        'status',
-      )
+      await writeStatus(resource, { name, namespace }, { parents })
     }
+    if (failures.length > 0) throw failures[0]
   }
 
   /** Those that can run: Kubernetes takes no Service without a port. */
@@ -224,11 +302,17 @@ export class ApiGateways {
    * Services with names of small letters, digits and - alone, of 63 characters at most.
    */
   #refusalOf({ metadata: { name, namespace = '' } }: Gateway): string | undefined {
-    const { name: prefix, namespace: own, apiGateways, injection } = this.#settings
+    const { name: prefix, namespace: own, release, apiGateways, injection } = this.#settings
     if (namespace !== own && !mayJoin(namespace, injection)) {
       return `connectInject.k8sAllowNamespaces and k8sDenyNamespaces keep namespace "${namespace}" out of the mesh`
     }
     if (apiGateways.taken.includes(name)) return `something else in the datacenter is called "${name}"`
+    for (const { resource, cache } of this.#workloads) {
+      const there = cache.get(`${prefix}-${name}`, own)
+      if (there !== undefined && !isWorkloadOf(release, there)) {
+        return `${resource.kind} "${own}/${there.metadata.name}" exists, and was not created for a Gateway`
+      }
+    }
     const most = 62 - prefix.length
     if (/^[a-z0-9-]+$/.test(name) && name.length <= most) return undefined
     return `the name must be at most ${most} small letters, digits and -`

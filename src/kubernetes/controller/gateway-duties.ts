@@ -157,11 +157,12 @@ export class GatewayDuties {
     this.#apiGateways = gateways
     this.#planning = this.#duties.start('API gateways', 30 * SECOND_MS, async () => {
       await this.#podNamespacesKnown.promise
-      if (await gateways.read()) for (const duty of dependents) duty?.trigger()
+      const startsGateways = gateways.hasReadEntries
+      if (await gateways.read(this.#podNamespaces)) for (const duty of dependents) duty?.trigger()
       entries.trigger()
       this.#apiGatewaysKnown.resolve()
       try {
-        await gateways.run()
+        await gateways.run(startsGateways)
       } finally {
         await gateways.tell()
       }

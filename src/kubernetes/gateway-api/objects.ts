@@ -39,7 +39,11 @@ export interface GatewayListener {
   readonly hostname?: string
   readonly port: number
   readonly protocol: string
-  readonly tls?: { readonly mode?: string; readonly certificateRefs?: readonly ObjectReference[] }
+  readonly tls?: {
+    readonly mode?: string
+    readonly certificateRefs?: readonly ObjectReference[]
+    readonly options?: Readonly<Record<string, string>>
+  }
   readonly allowedRoutes?: {
     readonly namespaces?: { readonly from?: string; readonly selector?: LabelSelector }
     readonly kinds?: readonly { readonly group?: string; readonly kind: string }[]
@@ -55,8 +59,22 @@ export interface Condition {
   readonly lastTransitionTime?: string
 }
 
+export const condition = (type: string, status: boolean, reason: string, message = ''): Condition => ({
+  ...{ type, status: status ? 'True' : 'False', reason, message },
+})
+
+export type RouteKind = 'HTTPRoute' | 'TCPRoute'
+
 export interface Gateway extends KubeObject {
-  readonly spec: { readonly gatewayClassName: string; readonly listeners: readonly GatewayListener[] }
+  readonly spec: {
+    readonly gatewayClassName: string
+    readonly listeners: readonly GatewayListener[]
+    readonly addresses?: readonly object[]
+    readonly infrastructure?: {
+      readonly labels?: Readonly<Record<string, string>>
+      readonly annotations?: Readonly<Record<string, string>>
+    }
+  }
   readonly status?: object
 }
 
@@ -110,6 +128,7 @@ export interface RouteRule {
   readonly filters?: readonly RouteFilter[]
   readonly backendRefs?: readonly Backend[]
   readonly timeouts?: { readonly request?: string; readonly backendRequest?: string }
+  readonly retry?: { readonly attempts?: number; readonly codes?: readonly number[] }
 }
 
 export interface ParentStatus {

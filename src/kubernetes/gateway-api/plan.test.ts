@@ -3,9 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HttpRoute } from '#codec'
+import type { ApiGateway, HttpRoute } from '#codec'
 import type { Gateway, GatewayListener, ReferenceGrant, Route, RouteRule } from './objects.ts'
 import { type GatewayApiObjects, planGateways } from './plan.ts'
+import { gatewayStatus } from './statuses.ts'
+import { portsOf, workloadsOf } from './workloads.ts'
 
 const gateway = (name: string, listeners: readonly GatewayListener[], namespace = 'edge', age = 1): Gateway => ({
   metadata: { name, namespace, creationTimestamp: `2026-01-0${age}T00:00:00Z` },
@@ -117,5 +119,160 @@ test('of two Gateways with one name the older one is there, and the other one sa
   assert.deepEqual(
     planned({ gateways, refusalOf }).gateways.map(({ problem }) => problem),
     ['it is out of the mesh', undefined],
+  )
+})
+
+const day = (number: number) => `2026-01-0${number}T00:00:00Z`
+const service = (namespace: string, name: string, age = 1) => ({
+  metadata: { name, namespace, creationTimestamp: day(age) },
+  spec: { ports: [{ port: 80, targetPort: 8080 }] },
+})
+const grantOf = (namespace: string, kind: string): ReferenceGrant => ({
+  metadata: { name: 'a', namespace },
+  spec: {
+    from: [{ group: 'gateway.networking.k8s.io', kind, namespace: 'shop' }],
+    to: [{ group: '', kind: 'Service' }],
+  },
+})
+
+for (const kind of ['HTTPRoute', 'TCPRoute']) {
+  test(`${kind} reaches the service of another namespace only by a ReferenceGrant`, () => {
+    const outcome = (objects: Partial<GatewayApiObjects>, backend: object = {}) => {
+      const { metadata, spec } = route([{ backendRefs: [{ name: 'pay', port: 80, ...backend }] }])
+      const plan = planned({
+        gateways: [gateway('api', [HTTP, { ...HTTP, name: 'tcp', port: 81, protocol: 'TCP' }])],
+        [kind === 'HTTPRoute' ? 'httpRoutes' : 'tcpRoutes']: [
+          { metadata: { ...metadata, creationTimestamp: day(5) }, spec },
+        ],
+        ...objects,
+      })
+      const reason = wrongWith(plan)?.[0]?.split(':')[0] ?? 'served'
+      assert.equal(plan.entries.length, reason === 'served' ? 2 : 1)
+      return reason
+    }
+    const podsIn = (...namespaces: string[]) => ({ podNamespaces: new Map([['pay', new Set(namespaces)]]) })
+    const grants = [grantOf('bank', kind)]
+    assert.equal(outcome({ services: [service('bank', 'pay')] }), 'ResolvedRefs BackendNotFound')
+    assert.equal(outcome(podsIn('bank')), 'ResolvedRefs BackendNotFound')
+    assert.equal(outcome({ ...podsIn('bank'), grants }, { namespace: 'bank' }), 'served')
+    // A Service of the same name does not make the pods of another namespace one's own.
+    const decoy = { services: [service('shop', 'pay')] }
+    assert.equal(outcome({ ...decoy, ...podsIn('bank') }), 'ResolvedRefs RefNotPermitted')
+    assert.equal(
+      outcome({ services: [service('shop', 'pay', 2), service('bank', 'pay')] }),
+      'ResolvedRefs RefNotPermitted',
+    )
+    assert.equal(outcome({ ...decoy, ...podsIn('bank'), grants }), 'served')
+    // Nor does it take a backend away.
+    assert.equal(outcome({ services: [service('blog', 'pay')], ...podsIn('shop') }), 'served')
+    assert.equal(outcome({ services: [service('blog', 'pay', 6)] }), 'served')
+    // A service on machines, or in another datacenter.
+    assert.equal(outcome({}), 'served')
+    assert.equal(outcome(decoy, { port: 8080 }), 'served')
+    assert.equal(outcome(decoy, { port: 9000 }), 'ResolvedRefs BackendNotFound')
+  })
+}
+
+const modify = (requestHeaderModifier: object): RouteRule => ({
+  filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier }],
+})
+
+test('a route that Envoy would reject, or with a field that is not implemented, is not accepted, and others are', () => {
+  const regex = { type: 'RegularExpression', name: 'x', value: '(?!admin)' }
+  const rules: readonly (readonly [object, RegExp])[] = [
+    [{ matches: [{ path: { type: regex.type, value: regex.value } }] }, /RE2/],
+    [{ matches: [{ headers: [regex] }] }, /RE2/],
+    [{ matches: [{ queryParams: [regex] }] }, /RE2/],
+    [modify({ set: [{ name: 'Host', value: 'a' }] }), /Host/],
+    [modify({ remove: [':path'] }), /pseudo-headers/],
+    [modify({ add: [{ name: 'x', value: 'a\r\nb' }] }), /control characters/],
+    [{ sessionPersistence: { type: 'Cookie' } }, /spec.rules\[0].sessionPersistence is not supported/],
+    [{ retry: { backoff: '1s' } }, /retry.backoff is not supported/],
+    [{ matches: [{ sourceAddress: '10.0.0.0/8' }] }, /matches\[0].sourceAddress is not supported/],
+  ]
+  for (const [rule, reason] of rules) {
+    const plan = planned({ httpRoutes: [route([{ ...TO_CART, ...rule }], {}, 'blog'), route([TO_CART])] })
+    assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
+    assert.match(wrongWith(plan)?.join() ?? '', /^Accepted UnsupportedValue: /)
+    assert.match(wrongWith(plan)?.join() ?? '', reason)
+  }
+})
+
+test('header values are literal text, a timeout of zero is none, and retries are configured', () => {
+  const headers = modify({ set: [{ name: 'x', value: '100% %ENVIRONMENT(TOKEN)%' }] })
+  const rule = { ...TO_CART, ...headers, timeouts: { request: '0s' }, retry: { attempts: 3, codes: [503] } }
+  const { entries } = planned({ httpRoutes: [route([rule])] })
+  const { Headers, TimeoutFilter, RetryFilter } = (entries[1] as HttpRoute).Rules?.[0]?.Filters ?? {}
+  assert.deepEqual({ ...Headers?.[0]?.Set }, { x: '100%% %%ENVIRONMENT(TOKEN)%%' })
+  assert.ok(Number(TimeoutFilter?.RequestTimeout) < 0)
+  assert.deepEqual([RetryFilter?.NumRetries, RetryFilter?.RetryOnStatusCodes], [3, [503]])
+})
+
+const TLS = { certificateRefs: [{ name: 'cert' }] }
+const HTTPS = { ...HTTP, name: 'https', port: 443, protocol: 'HTTPS', tls: TLS }
+
+/** The plan of one Gateway, the conditions that report a problem, and the listeners of its entry. */
+function gatewayWith(spec: object, objects: Partial<GatewayApiObjects> = {}) {
+  const { metadata, spec: usual } = gateway('api', [HTTPS], 'consul')
+  const all = planned({ gateways: [{ metadata, spec: { ...usual, ...spec } }], hasCertificate: () => true, ...objects })
+  const plan = all.gateways[0] ?? assert.fail()
+  const status = gatewayStatus(plan, { metadata, spec: { clusterIP: '10.0.0.1' } }, true, { now: '', generation: 1 })
+  const wrong = [status, ...(status.listeners ?? [])]
+    .flatMap(({ conditions }) => conditions)
+    .filter(({ type, status: is }) => type !== 'Programmed' && (is === 'True') === (type === 'Conflicted'))
+    .map(({ type, reason, message }) => `${type} ${reason}: ${message}`)
+  const entry = all.entries.find((each): each is ApiGateway => each.Kind === 'api-gateway')
+  return { all, plan, wrong: wrong.join('\n'), listeners: entry?.Listeners ?? [] }
+}
+
+test('a Gateway or listener with a field that is not implemented is not served', () => {
+  const withTls = (more: object) => ({ listeners: [{ ...HTTPS, tls: { ...TLS, ...more } }] })
+  const specs: readonly (readonly [object, RegExp])[] = [
+    [
+      withTls({ frontendValidation: { caCertificateRefs: [{ name: 'ca' }] } }),
+      /tls.frontendValidation is not supported/,
+    ],
+    [withTls({ options: { 'example.com/mtls': 'on' } }), /tls.options "example.com\/mtls: on"/],
+    [{ tls: { frontend: {} } }, /^Accepted Invalid: spec.tls is not supported/],
+    [{ backendTLS: {} }, /spec.backendTLS is not supported/],
+    [{ addresses: [{ value: '10.0.0.7' }] }, /^Accepted UnsupportedAddress/],
+    [{ infrastructure: { parametersRef: { name: 'a' } } }, /^Accepted InvalidParameters/],
+    [{ infrastructure: { annotations: { 'example.com/private': 'true' } } }, /annotations "example.com\/private"/],
+    [{ listeners: [HTTP, { ...HTTP, name: 'b', protocol: 'TCP' }] }, /(?:Conflicted ProtocolConflict.*){2}/s],
+    [{ listeners: [HTTP, { ...HTTPS, port: 80, hostname: 'a.test' }] }, /(?:Conflicted ProtocolConflict.*){2}/s],
+    [{ listeners: [HTTP, { ...HTTP, name: 'b' }] }, /(?:Conflicted HostnameConflict.*){2}/s],
+  ]
+  assert.equal(gatewayWith({}).wrong, '')
+  for (const [spec, reason] of specs) {
+    const { wrong, listeners, plan } = gatewayWith(spec)
+    assert.match(wrong, reason)
+    assert.deepEqual(listeners, [])
+    assert.ok(plan.problem !== undefined || portsOf(plan).length === 0)
+  }
+})
+
+test('TLS versions and the request for an internal load balancer are honoured', () => {
+  const options = { 'api-gateway.consul.hashicorp.com/tls_min_version': 'TLSv1_3' }
+  const annotations = { 'networking.gke.io/load-balancer-type': 'Internal' }
+  const { wrong, listeners, plan } = gatewayWith({
+    listeners: [{ ...HTTPS, tls: { ...TLS, options } }],
+    infrastructure: { annotations },
+  })
+  assert.deepEqual([wrong, listeners[0]?.TLS.MinVersion], ['', 'TLSv1_3'])
+  const [made] = workloadsOf([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
+  assert.partialDeepStrictEqual(made?.metadata.annotations, annotations)
+})
+
+test('the hostname of a listener that is not served does not fall to a wildcard listener', () => {
+  const pay = { ...HTTPS, name: 'pay', hostname: 'pay.test', tls: { ...TLS, frontendValidation: {} } }
+  const httpRoutes = [route([TO_CART], { parentRefs: [{ name: 'api', namespace: 'consul' }] })]
+  const { listeners, all } = gatewayWith({ listeners: [HTTPS, pay] }, { httpRoutes })
+  assert.deepEqual(
+    listeners.map(({ Hostname }) => Hostname),
+    ['', 'pay.test'],
+  )
+  assert.deepEqual(
+    (all.entries.at(-1) as HttpRoute).Parents?.map(({ SectionName }) => SectionName),
+    ['https'],
   )
 })

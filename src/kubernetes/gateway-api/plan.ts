@@ -4,25 +4,34 @@
  * A gateway has the name of its object, by which intentions know it; of several with one name the oldest has it. Routes are called
  * `namespace.name`: many namespaces have one of the same name.
  */
+import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
 import { covers, entryFromValue, normalizeEntry, validateEntry } from '#mesh'
 import { DATACENTER_META, KUBERNETES, SOURCE_META } from '../definitions/custom-resources.ts'
-import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import { kubernetesError } from '../errors.ts'
+import { type BackendObjects, type BackendResolver, backendResolver } from './backends.ts'
+import {
+  type CertificateObjects,
+  entryListeners,
+  fallbackOf,
+  type ListenerPlan,
+  permittedSecrets,
+  planListeners,
+} from './listeners.ts'
 import {
   type Backend,
   type Condition,
+  condition,
   GATEWAY_GROUP,
   type Gateway,
-  type GatewayListener,
-  isGranted,
   type LabelsOf,
-  type ObjectReference,
   type ParentReference,
-  type ReferenceGrant,
   type Route,
+  type RouteKind,
   selects,
 } from './objects.ts'
-import { entryRules, RouteProblem } from './route-rules.ts'
+import { entryRules, RouteProblem, unsupported } from './route-rules.ts'
+import { unsupportedAnnotation, unsupportedGatewayField, unsupportedRouteField } from './supported-fields.ts'
 
 /** Marks the entries that are made here, in their Meta. */
 export const GATEWAY_API_META = 'hanse/gateway-api'
@@ -30,37 +39,30 @@ export const GATEWAY_API_META = 'hanse/gateway-api'
 export const CERTIFICATES = '/consul/certificates'
 
 /** All that there is. */
-export interface GatewayApiObjects {
+export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly datacenter: string
-  /** The release's namespace, where the gateways run. */
-  readonly namespace: string
   /** Those of our class. */
   readonly gateways: readonly Gateway[]
   readonly httpRoutes: readonly Route[]
   readonly tcpRoutes: readonly Route[]
-  readonly grants: readonly ReferenceGrant[]
   readonly labelsOf: LabelsOf
-  /** Whether a Secret of the release's namespace has a certificate. */
-  readonly hasCertificate: (secret: string) => boolean
   /** Why there cannot be such a gateway; undefined where there can. */
   readonly refusalOf: (gateway: Gateway) => string | undefined
+  /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
+  readonly foreignEntries?: ReadonlySet<string>
 }
 
-export interface ListenerPlan {
-  readonly listener: GatewayListener
-  /** Kinds of routes that it takes. */
-  readonly kinds: readonly RouteKind[]
-  /** What keeps it from being served; empty where nothing does. */
-  readonly problems: readonly Condition[]
-  /** How many routes it has. */
-  routes: number
-}
+export const entryKey = (kind: string, name: string): string => `${kind}/${foldCase(name)}`
 
 export interface GatewayPlan {
   readonly gateway: Gateway
   readonly name: string
   /** Why there is no such gateway; undefined where there is one. */
   readonly problem: string | undefined
+  /** The reason of the condition `Accepted` that reports the problem. */
+  readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
+  /** Undefined with a problem. */
+  readonly entry: ConfigEntry | undefined
   readonly listeners: readonly ListenerPlan[]
   /** Secrets with the certificates that it shows, and with those that it will show when they are there. */
   readonly secrets: readonly string[]
@@ -84,11 +86,6 @@ export interface GatewayApiPlan {
   readonly entries: readonly ConfigEntry[]
 }
 
-type RouteKind = 'HTTPRoute' | 'TCPRoute'
-
-const condition = (type: string, status: boolean, reason: string, message = ''): Condition => ({
-  ...{ type, status: status ? 'True' : 'False', reason, message },
-})
 export const accepted = (): Condition => condition('Accepted', true, 'Accepted')
 const resolved = (): Condition => condition('ResolvedRefs', true, 'ResolvedRefs')
 
@@ -104,9 +101,10 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
     const problem = refusal ?? (isTaken ? `an older Gateway of another namespace is called "${name}"` : undefined)
     return gatewayPlan(gateway, problem, objects)
   })
+  const resolve = backendResolver(objects)
   const made = [
-    ...objects.httpRoutes.toSorted(byAge).map((route) => planRoute('HTTPRoute', route, gateways, objects)),
-    ...objects.tcpRoutes.toSorted(byAge).map((route) => planRoute('TCPRoute', route, gateways, objects)),
+    ...objects.httpRoutes.toSorted(byAge).map((route) => planRoute('HTTPRoute', route, gateways, resolve, objects)),
+    ...objects.tcpRoutes.toSorted(byAge).map((route) => planRoute('TCPRoute', route, gateways, resolve, objects)),
   ]
   const there = gateways.filter(({ problem }) => problem === undefined)
   return {
@@ -116,7 +114,7 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
       ...[...new Set(there.flatMap(({ secrets }) => secrets))]
         .filter(objects.hasCertificate)
         .map((secret) => certificateEntry(secret, objects)),
-      ...there.map((plan) => gatewayEntry(plan, objects)),
+      ...there.flatMap(({ entry }) => entry ?? []),
       ...made.flatMap(({ entry }) => entry ?? []),
     ],
   }
@@ -128,75 +126,29 @@ function byAge({ metadata: a }: Gateway | Route, { metadata: b }: Gateway | Rout
   return keyOf(a) < keyOf(b) ? -1 : 1
 }
 
-/** What listeners of each protocol are in the entry, and which routes they take. */
-const PROTOCOLS: Readonly<Record<string, { readonly entry: string; readonly kind: RouteKind; readonly tls: boolean }>> =
-  {
-    HTTP: { entry: 'http', kind: 'HTTPRoute', tls: false },
-    HTTPS: { entry: 'http', kind: 'HTTPRoute', tls: true },
-    TCP: { entry: 'tcp', kind: 'TCPRoute', tls: false },
-    TLS: { entry: 'tcp', kind: 'TCPRoute', tls: true },
+function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: GatewayApiObjects): GatewayPlan {
+  const { name } = gateway.metadata
+  const listeners = planListeners(gateway, objects)
+  const plan = { gateway, name, listeners, secrets: permittedSecrets(gateway, objects) }
+  const rejected = (reason: GatewayPlan['reason'], problem: string) => ({ ...plan, reason, problem, entry: undefined })
+  if (refusal !== undefined) return rejected('Invalid', refusal)
+  if ((gateway.spec.addresses ?? []).length > 0) {
+    return rejected(
+      'UnsupportedAddress',
+      'spec.addresses is not supported: the Service of the gateway gets its address',
+    )
   }
-
-function gatewayPlan(gateway: Gateway, problem: string | undefined, objects: GatewayApiObjects): GatewayPlan {
-  const listeners = gateway.spec.listeners.map((listener): ListenerPlan => {
-    const protocol = PROTOCOLS[listener.protocol]
-    const asked = listener.allowedRoutes?.kinds?.map(({ kind }) => kind)
-    const kinds = protocol && (asked === undefined || asked.includes(protocol.kind)) ? [protocol.kind] : []
-    return { listener, kinds, problems: [...listenerProblems(gateway, listener, objects)], routes: 0 }
-  })
-  const secrets = gateway.spec.listeners.flatMap((listener) =>
-    secretsOf(listener).flatMap((ref) => (refusalOfSecret(gateway, ref, objects) ? [] : [ref.name])),
-  )
-  return { gateway, name: gateway.metadata.name, problem, listeners, secrets: [...new Set(secrets)].sort() }
-}
-
-const secretsOf = ({ protocol, tls }: GatewayListener) =>
-  PROTOCOLS[protocol]?.tls === true ? (tls?.certificateRefs ?? []) : []
-
-function* listenerProblems(
-  gateway: Gateway,
-  listener: GatewayListener,
-  objects: GatewayApiObjects,
-): Generator<Condition> {
-  const { protocol, tls } = listener
-  const known = PROTOCOLS[protocol]
-  if (known === undefined || (known.tls && (tls?.mode ?? 'Terminate') !== 'Terminate')) {
-    const what = known === undefined ? `protocol "${protocol}"` : `tls.mode "${tls?.mode}"`
-    yield condition('Accepted', false, 'UnsupportedProtocol', `${what} is not supported`)
-    return
+  const annotation = unsupportedAnnotation(gateway)
+  const field = annotation ? `spec.infrastructure.annotations "${annotation}"` : unsupportedGatewayField(gateway)
+  if (field !== undefined) {
+    return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
-  if (listener.port === SIDECAR_PORTS.ready) {
-    const message = `port ${listener.port} is the one at which gateways say that they are ready`
-    yield condition('Accepted', false, 'PortUnavailable', message)
+  try {
+    const made = ownEntry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects)
+    return { ...plan, reason: 'Invalid', problem: undefined, entry: made }
+  } catch (error) {
+    return rejected('Invalid', messageOf(error))
   }
-  const refs = secretsOf(listener)
-  if (known.tls && refs.length === 0) yield invalidCertificate('it has no certificate in tls.certificateRefs')
-  for (const ref of refs) {
-    const refusal = refusalOfSecret(gateway, ref, objects)
-    if (refusal) yield refusal
-    else if (!objects.hasCertificate(ref.name)) {
-      yield invalidCertificate(`there is no Secret "${objects.namespace}/${ref.name}" with tls.crt and tls.key`)
-    }
-  }
-}
-
-const invalidCertificate = (message: string) => condition('ResolvedRefs', false, 'InvalidCertificateRef', message)
-
-/** Why a gateway may not have a Secret, whether it is there or not. */
-function refusalOfSecret(
-  { metadata: { namespace: own = '' } }: Gateway,
-  { group = '', kind = 'Secret', name, namespace: named = own }: ObjectReference,
-  { namespace, grants }: GatewayApiObjects,
-): Condition | undefined {
-  if (group !== '' || kind !== 'Secret') return invalidCertificate(`a certificate is in a Secret, not in a "${kind}"`)
-  if (!isGranted(grants, { kind: 'Gateway', namespace: own }, { kind, name, namespace: named })) {
-    const message = `no ReferenceGrant lets it name Secret "${named}/${name}"`
-    return condition('ResolvedRefs', false, 'RefNotPermitted', message)
-  }
-  if (named === namespace) return undefined
-  return invalidCertificate(
-    `gateways run in namespace "${namespace}" and have the Secrets of that one: put "${name}" there`,
-  )
 }
 
 const metaOf = ({ datacenter }: GatewayApiObjects) => ({
@@ -212,6 +164,17 @@ function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects:
   return made
 }
 
+/**
+ * An entry whose name must be free: routes bind to a gateway by its name, whoever wrote the gateway's entry.
+ *
+ * @throws ENTRY_TAKEN, ENTRY_DECODE, ENTRY_INVALID
+ */
+function ownEntry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects: GatewayApiObjects): ConfigEntry {
+  const key = entryKey(Kind, Name)
+  if (objects.foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
+  return entry(Kind, Name, fields, objects)
+}
+
 const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEntry =>
   entry(
     'file-system-certificate',
@@ -219,19 +182,6 @@ const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEnt
     { Certificate: `${CERTIFICATES}/${secret}/tls.crt`, PrivateKey: `${CERTIFICATES}/${secret}/tls.key` },
     objects,
   )
-
-function gatewayEntry({ name, listeners }: GatewayPlan, objects: GatewayApiObjects): ConfigEntry {
-  const Listeners = listeners
-    .filter(({ problems }) => problems.length === 0)
-    .map(({ listener }) => ({
-      ...{ Name: listener.name, Hostname: listener.hostname ?? '', Port: listener.port },
-      Protocol: PROTOCOLS[listener.protocol]?.entry,
-      TLS: {
-        Certificates: secretsOf(listener).map((secret) => ({ Kind: 'file-system-certificate', Name: secret.name })),
-      },
-    }))
-  return entry('api-gateway', name, { Listeners }, objects)
-}
 
 interface PlannedRoute {
   readonly plan: RoutePlan
@@ -243,6 +193,7 @@ function planRoute(
   kind: RouteKind,
   route: Route,
   gateways: readonly GatewayPlan[],
+  resolve: BackendResolver,
   objects: GatewayApiObjects,
 ): PlannedRoute {
   const namespace = route.metadata.namespace ?? ''
@@ -259,18 +210,16 @@ function planRoute(
   if (parents.length > 0) {
     try {
       const Parents = parents.flatMap(({ gateway, listeners }) =>
-        listeners.map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
+        listeners
+          .filter((plan) => fallbackOf(plan, gateway.listeners) === undefined)
+          .map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
       )
-      made = routeEntry(kind, route, Parents, objects)
+      const checked = routeEntry(kind, route, Parents, (backend) => resolve(kind, route, backend), objects)
+      if (Parents.length > 0) made = checked
       for (const { listeners } of parents) for (const listener of listeners) listener.routes++
     } catch (error) {
-      if (error instanceof RouteProblem) problem = error
-      else
-        problem = new RouteProblem(
-          'Accepted',
-          'UnsupportedValue',
-          error instanceof Error ? error.message : String(error),
-        )
+      problem =
+        error instanceof RouteProblem ? error : new RouteProblem('Accepted', 'UnsupportedValue', messageOf(error))
     }
   }
   const conditionsOf = (refusal: Condition | undefined): readonly Condition[] => {
@@ -320,30 +269,22 @@ function listenersFor(
 
 const overlap = (one: string, other: string): boolean => covers(one, other) || covers(other, one)
 
-/** @throws RouteProblem, ENTRY_INVALID */
+/** @throws RouteProblem, ENTRY_INVALID, ENTRY_TAKEN */
 function routeEntry(
   kind: RouteKind,
   route: Route,
   Parents: readonly object[],
+  serviceOf: (backend: Backend) => string,
   objects: GatewayApiObjects,
 ): ConfigEntry {
-  const { namespace = '', name } = route.metadata
-  const serviceOf = ({ group = '', kind: of = 'Service', name: service, namespace: named = namespace }: Backend) => {
-    if (group !== '' || of !== 'Service') {
-      throw new RouteProblem('ResolvedRefs', 'InvalidKind', `a backend is a Service, not a "${of}"`)
-    }
-    if (!isGranted(objects.grants, { kind, namespace }, { kind: of, namespace: named, name: service })) {
-      const message = `no ReferenceGrant lets it name Service "${named}/${service}"`
-      throw new RouteProblem('ResolvedRefs', 'RefNotPermitted', message)
-    }
-    return service
-  }
-  const Name = `${namespace}.${name}`
-  const rules = route.spec.rules ?? []
-  if (kind === 'HTTPRoute') {
-    const Rules = entryRules(rules, serviceOf)
-    return entry('http-route', Name, { Parents, Hostnames: route.spec.hostnames ?? [], Rules }, objects)
-  }
-  const Services = rules.flatMap(({ backendRefs = [] }) => backendRefs.map((backend) => ({ Name: serviceOf(backend) })))
-  return entry('tcp-route', Name, { Parents, Services }, objects)
+  const Name = `${route.metadata.namespace ?? ''}.${route.metadata.name}`
+  const { rules = [], hostnames = [] } = route.spec
+  const backends = rules.flatMap(({ backendRefs = [] }) => backendRefs).filter(({ weight = 1 }) => weight > 0)
+  const fields =
+    kind === 'HTTPRoute'
+      ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
+      : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
+  const field = unsupportedRouteField(kind, route)
+  if (field !== undefined) throw unsupported(field)
+  return ownEntry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
 }

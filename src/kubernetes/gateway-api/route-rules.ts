@@ -2,7 +2,9 @@
  * The rules of an HTTPRoute → those of the config entry `http-route`. Pure.
  *
  * A route that asks for something else than the entry has is refused as a whole: half of it would send requests where nobody wants them.
+ * So is one that Envoy would reject: all routes of a port are one RouteConfiguration, which Envoy accepts or rejects as a whole.
  */
+import { headerNameProblem, headerValueProblem, methodProblem, modifiedHeaderProblem, regexProblem } from '#mesh'
 import type { Backend, RequestMatch, RouteFilter, RouteRule } from './objects.ts'
 
 /** What a route asks for that there is not, or that it may not have. */
@@ -18,12 +20,21 @@ export class RouteProblem extends Error {
   }
 }
 
-const unsupported = (what: string): RouteProblem =>
+export const unsupported = (what: string): RouteProblem =>
   new RouteProblem('Accepted', 'UnsupportedValue', `${what} is not supported`)
+
+/** @param problem - the result of a check of the field @throws RouteProblem */
+function check(field: string, problem: string | undefined): void {
+  if (problem !== undefined) throw new RouteProblem('Accepted', 'UnsupportedValue', `${field} ${problem}`)
+}
+
+/** A negative timeout switches it off; zero would mean the default. */
+const NO_TIMEOUT = '-1s'
+const ZERO_DURATION = /^(?:0+(?:ms|[hms]))+$/
 
 /** @param serviceOf - the service of the mesh that a backend stands for; it throws where the route may not have it */
 export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Backend) => string): readonly object[] {
-  return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts }) => {
+  return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts, retry }) => {
     const prefix = newPrefix(filters)
     const Services = backendRefs
       .filter(({ weight = 1 }) => weight > 0)
@@ -34,7 +45,7 @@ export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Bac
     const conditions = matches.flatMap((match) => conditionsOf(match, prefix))
     // One rule writes all of its paths anew in the same way.
     return [...Map.groupBy(conditions, ({ path }) => path)].map(([path, together]) => ({
-      ...filtersOf(filters, timeouts, path),
+      ...filtersOf(filters, { timeouts, retry }, path),
       Matches: together.map(({ match }) => match),
       Services,
     }))
@@ -51,6 +62,11 @@ function conditionsOf(
   { path = {}, headers = [], queryParams = [], method = '' }: RequestMatch,
   prefix: string | undefined,
 ): readonly Conditions[] {
+  if (method !== '') check('method', methodProblem(method))
+  for (const { name } of headers) check('a header name', headerNameProblem(name))
+  for (const { type, value = '' } of [path, ...headers, ...queryParams]) {
+    if (type === 'RegularExpression') check(JSON.stringify(value.slice(0, 100)), regexProblem(value))
+  }
   const rest = {
     Method: method,
     Headers: headers.map(({ type, name: Name, value: Value }) => ({ Match: valueMatch(type), Name, Value })),
@@ -87,10 +103,15 @@ function newPrefix(filters: readonly RouteFilter[]): string | undefined {
   return path.replacePrefixMatch || '/'
 }
 
+interface RuleSettings {
+  readonly timeouts?: RouteRule['timeouts']
+  readonly retry?: RouteRule['retry']
+}
+
 /** @param path - as newPrefix() says it */
 function filtersOf(
   filters: readonly RouteFilter[],
-  { request, backendRequest }: RouteRule['timeouts'] = {},
+  { timeouts: { request, backendRequest } = {}, retry }: RuleSettings = {},
   path?: string,
 ): object {
   const requests: object[] = []
@@ -105,13 +126,30 @@ function filtersOf(
     Filters: {
       Headers: requests,
       ...(path === undefined ? {} : { URLRewrite: { Path: path } }),
-      ...(request === undefined ? {} : { TimeoutFilter: { RequestTimeout: request } }),
+      ...(request === undefined
+        ? {}
+        : { TimeoutFilter: { RequestTimeout: ZERO_DURATION.test(request) ? NO_TIMEOUT : request } }),
+      ...(retry === undefined || retry.attempts === 0 ? {} : { RetryFilter: retryFilterOf(retry) }),
     },
     ResponseFilters: { Headers: responses },
   }
 }
 
+const retryFilterOf = ({ attempts = 1, codes = [] }: NonNullable<RouteRule['retry']>) => ({
+  ...{ NumRetries: attempts, RetryOnStatusCodes: codes, RetryOnConnectFailure: true },
+})
+
 function headersOf({ set = [], add = [], remove = [] }: NonNullable<RouteFilter['requestHeaderModifier']> = {}) {
-  const pairs = (all: typeof set) => Object.fromEntries(all.map(({ name, value }) => [name, value]))
+  for (const name of [...[...set, ...add].map((header) => header.name), ...remove]) {
+    check('a modified header', modifiedHeaderProblem(name))
+  }
+  const pairs = (all: typeof set) => Object.fromEntries(all.map(({ name, value }) => [name, literal(name, value)]))
   return { Set: pairs(set), Add: pairs(add), Remove: remove }
+}
+
+/** Header values of config entries are Envoy format strings, in which `%ENVIRONMENT(…)%` would read the gateway's environment. */
+function literal(name: string, value: string): string {
+  const escaped = value.replaceAll('%', '%%')
+  check(`the value of header "${name}"`, headerValueProblem(escaped))
+  return escaped
 }

@@ -5,8 +5,9 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Service } from '../api/resources.ts'
+import type { ListenerPlan } from './listeners.ts'
 import { type Condition, GATEWAY_GROUP, type ParentStatus } from './objects.ts'
-import { accepted, type GatewayPlan, type ListenerPlan, type RoutePlan } from './plan.ts'
+import { accepted, type GatewayPlan, type RoutePlan } from './plan.ts'
 
 /** Names this program in GatewayClasses, as those for Consul do. */
 export const CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
@@ -42,17 +43,18 @@ interface GatewayStatus {
  * @param isReady - whether one of its pods takes calls
  */
 export function gatewayStatus(
-  { gateway, problem, listeners }: GatewayPlan,
+  gatewayPlan: GatewayPlan,
   service: Service | undefined,
   isReady: boolean,
   moment: Moment,
 ): GatewayStatus {
+  const { gateway, problem, listeners } = gatewayPlan
   const before = gateway.status as GatewayStatus | undefined
   const addresses = addressesOf(service)
   const programmed = programmedOf(problem, addresses, isReady)
   return {
     addresses: problem === undefined ? addresses : [],
-    conditions: timed([acceptedOf(problem, listeners), programmed], before?.conditions, moment),
+    conditions: timed([acceptedOf(gatewayPlan), programmed], before?.conditions, moment),
     listeners: listeners.map((plan) => {
       const { name } = plan.listener
       const old = before?.listeners?.find((each) => each.name === name)
@@ -66,9 +68,11 @@ export function gatewayStatus(
   }
 }
 
-function acceptedOf(problem: string | undefined, listeners: readonly ListenerPlan[]): Condition {
-  if (problem !== undefined) return { type: 'Accepted', status: 'False', reason: 'Invalid', message: problem }
-  if (listeners.some(({ problems }) => problems.length === 0)) return accepted()
+function acceptedOf({ gateway, problem, reason, listeners }: GatewayPlan): Condition {
+  if (problem !== undefined) return { type: 'Accepted', status: 'False', reason, message: problem }
+  const hasLabels = Object.keys(gateway.spec.infrastructure?.labels ?? {}).length > 0
+  const message = hasLabels ? 'spec.infrastructure.labels has no effect' : ''
+  if (listeners.some(({ problems }) => problems.length === 0)) return { ...accepted(), message }
   return { type: 'Accepted', status: 'False', reason: 'ListenersNotValid', message: 'no listener can be served' }
 }
 
@@ -83,12 +87,16 @@ function programmedOf(problem: string | undefined, addresses: readonly object[],
 function listenerConditions({ problems }: ListenerPlan, programmed: Condition): readonly Condition[] {
   const [problem] = problems
   const resolved: Condition = { type: 'ResolvedRefs', status: 'True', reason: 'ResolvedRefs', message: '' }
-  const usual = [accepted(), resolved, programmed]
-  if (problem === undefined) return usual
+  if (problem === undefined) return [accepted(), resolved, programmed]
   const invalid: Condition = { type: 'Programmed', status: 'False', reason: 'Invalid', message: problem.message }
-  return usual.map((condition) =>
-    condition.type === problem.type ? problem : condition.type === 'Programmed' ? invalid : condition,
-  )
+  const reported = (type: string) => problems.find((each) => each.type === type)
+  const conflicted = reported('Conflicted')
+  return [
+    reported('Accepted') ?? accepted(),
+    reported('ResolvedRefs') ?? resolved,
+    invalid,
+    ...(conflicted ? [conflicted] : []),
+  ]
 }
 
 function addressesOf(service: Service | undefined): readonly object[] {

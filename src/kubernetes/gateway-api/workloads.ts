@@ -27,6 +27,10 @@ interface Workload extends KubeObject {
   }
 }
 
+/** Whether the controller of a release created an object to run a gateway. */
+export const isWorkloadOf = (release: string, { metadata: { labels, annotations } }: KubeObject): boolean =>
+  labels?.['component'] === 'api-gateway' && labels['release'] === release && annotations?.[CONTENT] !== undefined
+
 /** The ports of a gateway, each once. One whose certificate is missing stays: the Service must not lose its address. */
 export const portsOf = ({ listeners }: GatewayPlan): readonly number[] => [
   ...new Set(
@@ -59,7 +63,13 @@ export function workloadsOf(manifests: readonly unknown[], plan: GatewayPlan, ow
 function withSpec(object: Manifest, plan: GatewayPlan): KubeObject {
   if (object.kind === 'Service') {
     const ports = portsOf(plan).map((port) => ({ name: `gateway-${port}`, port, targetPort: port, protocol: 'TCP' }))
-    return { ...object, spec: { ...object.spec, ports } } as KubeObject
+    const requested = plan.gateway.spec.infrastructure?.annotations
+    const annotations = requested && { annotations: { ...object.metadata.annotations, ...requested } }
+    return {
+      ...object,
+      metadata: { ...object.metadata, ...annotations },
+      spec: { ...object.spec, ports },
+    } as KubeObject
   }
   return object.kind === 'Deployment' ? withCertificates(object as Workload, plan) : object
 }

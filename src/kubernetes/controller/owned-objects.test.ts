@@ -1,0 +1,125 @@
+/**
+ * Gateways and custom resources change only the Kubernetes objects and config entries that the controller created for them.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { silentLogger, systemClock, systemRandom } from '#base'
+import { eventually } from '../../../test/support/eventually.ts'
+import { KubeServer } from '../../../test/support/kube-api.ts'
+import { testServers } from '../../../test/support/servers.ts'
+import { KubeApi } from '../api/kube-api.ts'
+import { CUSTOM_RESOURCES } from '../definitions/custom-resources.ts'
+import { ApiGateways } from './api-gateways.ts'
+import { FINALIZER, keepEntries } from './config-entries.ts'
+import { RepeatFilter } from './repeat-filter.ts'
+import { ControllerSettings } from './settings.ts'
+
+const GROUP = '/apis/gateway.networking.k8s.io/v1'
+const WORKLOADS = {
+  ServiceAccount: '/api/v1/namespaces/consul/serviceaccounts',
+  Service: '/api/v1/namespaces/consul/services',
+  Deployment: '/apis/apps/v1/namespaces/consul/deployments',
+}
+const manifests = Object.keys(WORKLOADS).map((kind) => ({
+  kind,
+  metadata: {
+    name: 'consul-GATEWAY-NAME',
+    namespace: 'consul',
+    labels: { component: 'api-gateway', release: 'consul' },
+  },
+  spec: { template: { spec: { volumes: [], containers: [] } } },
+}))
+const settings = ControllerSettings.fromJson(
+  {
+    ...{ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' },
+    injection: { allowNamespaces: ['*'] },
+    apiGateways: { enabled: true, className: 'consul', manifests },
+  },
+  '',
+  { unknownKeys: 'refuse' },
+)
+
+test('objects that the controller owns', { timeout: 60_000 }, async (context) => {
+  const kube = await KubeServer.start(context)
+  const { client } = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
+  const api = new KubeApi(kube.optionsOf('controller'))
+  const ending = new AbortController()
+  context.after(() => {
+    ending.abort(new Error('the test has ended'))
+    api.close()
+  })
+  const dependencies = { api, clock: systemClock, random: systemRandom, log: silentLogger, signal: ending.signal }
+  const entries = async (kind: string) => {
+    const all: readonly { Name: string }[] = JSON.parse(String((await client.expect('GET', `/v1/config/${kind}`)).body))
+    return all.map(({ Name }) => Name)
+  }
+
+  await context.test('a Gateway with the name of another object or config entry is not accepted', async () => {
+    const taken = Object.entries(WORKLOADS).map(([kind, path]) => {
+      const name = kind.toLowerCase()
+      return { name, path: `${path}/consul-${name}`, metadata: { name: `consul-${name}`, namespace: 'consul' } }
+    })
+    const stored = taken.map(({ path, metadata }) => kube.put(path, { metadata }))
+    const Listeners = [{ Name: 'http', Port: 80, Protocol: 'http' }]
+    await client.expect('PUT', '/v1/config', { body: { Kind: 'api-gateway', Name: 'machines', Listeners } })
+    const rejected = [...taken.map(({ name }) => name), 'machines']
+    for (const name of [...rejected, 'shop']) {
+      const put = (plural: string, spec: object) =>
+        kube.put(`${GROUP}/${plural}/team.${name}`, { metadata: { name, namespace: 'team' }, ...{ spec } })
+      put('gateways', { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }] })
+      put('httproutes', { parentRefs: [{ name }], rules: [{ backendRefs: [{ name: 'web' }] }] })
+    }
+    const gateways = new ApiGateways(settings, dependencies, () => {})
+    const reconcile = async () => {
+      const startsGateways = gateways.hasReadEntries
+      await gateways.read()
+      await gateways.run(startsGateways)
+      await gateways.tell()
+      await gateways.write(client)
+    }
+    const workloadsOf = (name: string) =>
+      Object.values(WORKLOADS).filter((path) => kube.objects.has(`${path}/consul-${name}`)).length
+    await eventually('the other Gateway runs', async () => {
+      await reconcile()
+      assert.deepEqual([workloadsOf('shop'), await entries('http-route')], [3, ['team.shop']])
+    })
+    for (const name of rejected) {
+      const status = JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/gateways/${name}/status`))
+      assert.match(status, /"type":"Accepted","status":"False","reason":"Invalid"/, name)
+    }
+    assert.deepEqual(
+      kube.requests.filter((request) => request.includes('consul-machines')),
+      [],
+    )
+
+    for (const name of [...rejected, 'shop']) kube.delete(`${GROUP}/gateways/team.${name}`)
+    await eventually('only what was created for it is deleted', async () => {
+      await reconcile()
+      assert.deepEqual([workloadsOf('shop'), await entries('api-gateway')], [0, ['machines']])
+    })
+    assert.deepEqual(
+      taken.map(({ path }) => kube.objects.get(path)),
+      stored,
+    )
+  })
+
+  await context.test('a custom resource that has become invalid keeps its entry until it is deleted', async () => {
+    const kind = CUSTOM_RESOURCES.find((each) => each.kind === 'ServiceIntentions') ?? assert.fail()
+    const intentions = (namespace: string, day: number, destination: object = {}, more: object = {}) => ({
+      metadata: { name: 'api', namespace, creationTimestamp: `2026-01-0${day}T00:00:00Z`, ...more },
+      spec: { destination: { name: 'api', ...destination }, sources: [{ name: namespace, action: 'allow' }] },
+    })
+    const place = { datacenter: 'dc1', primaryDatacenter: 'dc1' }
+    const repeatFilter = new RepeatFilter(systemClock)
+    const reconcile = (...objects: ReturnType<typeof intentions>[]) =>
+      keepEntries(kind, objects, place, { ...dependencies, client, repeatFilter })
+    await reconcile(intentions('bank', 1))
+    const finalizers = [FINALIZER]
+    await reconcile(intentions('bank', 1, { namespace: 'bank' }, { finalizers }), intentions('blog', 2))
+    assert.match(String((await client.expect('GET', '/v1/config/service-intentions/api')).body), /"Name": ?"bank"/)
+    await reconcile(
+      intentions('bank', 1, { namespace: 'bank' }, { finalizers, deletionTimestamp: '2026-02-01T00:00:00Z' }),
+    )
+    assert.deepEqual(await entries('service-intentions'), [])
+  })
+})

@@ -1,0 +1,73 @@
+/**
+ * Resolves the backends of routes to services of the mesh, and decides whether a route may use them. Pure.
+ *
+ * Service names in the mesh have no namespace, so checking the namespace that a backendRef names is not enough: the name can stand for
+ * the pods of another one. A name that nothing in the cluster has is a service on machines or in another datacenter, and only
+ * intentions restrict it.
+ */
+import { foldCase } from '#base'
+import type { KubeObject } from '../api/kube-api.ts'
+import { type Backend, isGranted, type ReferenceGrant, type Route } from './objects.ts'
+import { RouteProblem } from './route-rules.ts'
+
+/** A Service, as far as a backend is resolved by it. */
+export interface BackendService extends KubeObject {
+  readonly spec?: { readonly ports?: readonly { readonly port: number; readonly targetPort?: number | string }[] }
+}
+
+export interface BackendObjects {
+  readonly grants: readonly ReferenceGrant[]
+  /** The Services of the namespaces that may join the mesh. */
+  readonly services?: readonly BackendService[]
+  /** The namespaces whose pods are registered as each service, by its case-folded name. */
+  readonly podNamespaces?: ReadonlyMap<string, ReadonlySet<string>>
+}
+
+/** Returns the name of a backend's service. @throws RouteProblem */
+export type BackendResolver = (kind: string, route: Route, backend: Backend) => string
+
+const unresolved = (reason: string, message: string) => new RouteProblem('ResolvedRefs', reason, message)
+const createdAt = ({ metadata }: KubeObject): string => metadata.creationTimestamp ?? ''
+
+export function backendResolver({ grants, services = [], podNamespaces }: BackendObjects): BackendResolver {
+  const byName = Map.groupBy(services, ({ metadata }) => metadata.name)
+  return (routeKind, route, backend) => {
+    const from = { kind: routeKind, namespace: route.metadata.namespace ?? '' }
+    const { group = '', kind = 'Service', name, namespace = from.namespace, port } = backend
+    if (group !== '' || kind !== 'Service') throw unresolved('InvalidKind', `a backend is a Service, not a "${kind}"`)
+    if (!isGranted(grants, from, { kind, namespace, name })) {
+      throw unresolved('RefNotPermitted', `no ReferenceGrant lets it name Service "${namespace}/${name}"`)
+    }
+    const sameName = byName.get(foldCase(name)) ?? []
+    const service = sameName.find(({ metadata }) => metadata.namespace === namespace)
+    const owners = [...(podNamespaces?.get(foldCase(name)) ?? ownersWithoutPods(sameName, route))].sort()
+    if (owners.length > 0 && !owners.includes(namespace)) {
+      if (service === undefined) {
+        const message = `there is no Service "${namespace}/${name}"; the service of that name is in namespace "${owners[0]}"`
+        throw unresolved('BackendNotFound', message)
+      }
+      const other = owners.find((owner) => !isGranted(grants, from, { kind, namespace: owner, name }))
+      if (other !== undefined) {
+        const message = `the service "${name}" of the mesh is in namespace "${other}", which has no ReferenceGrant for the route`
+        throw unresolved('RefNotPermitted', message)
+      }
+    }
+    const ports = service?.spec?.ports ?? []
+    // Routes that name the container's port have always been served.
+    if (
+      port !== undefined &&
+      ports.length > 0 &&
+      !ports.some((each) => each.port === port || each.targetPort === port)
+    ) {
+      throw unresolved('BackendNotFound', `Service "${namespace}/${name}" has no port ${port}`)
+    }
+    return name
+  }
+}
+
+/** While a service has no pods, the oldest Service has its name. One that is newer than the route cannot take the route's backend. */
+function ownersWithoutPods(services: readonly BackendService[], route: Route): readonly string[] {
+  const [oldest] = [createdAt(route), ...services.map(createdAt)].filter((time) => time !== '').sort()
+  const owners = services.filter((service) => createdAt(service) <= (oldest ?? ''))
+  return owners.map(({ metadata }) => metadata.namespace ?? '')
+}

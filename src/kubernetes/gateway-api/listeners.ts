@@ -1,0 +1,178 @@
+/**
+ * The listeners of a Gateway → whether each can be served, and the listeners of the config entry `api-gateway`. Pure.
+ */
+import { covers } from '#mesh'
+import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
+import {
+  type Condition,
+  condition,
+  GATEWAY_GROUP,
+  type Gateway,
+  type GatewayListener,
+  isGranted,
+  type ObjectReference,
+  type ReferenceGrant,
+  type RouteKind,
+} from './objects.ts'
+import { unsupportedListenerField } from './supported-fields.ts'
+
+export interface CertificateObjects {
+  /** The release's namespace, where the gateways run. */
+  readonly namespace: string
+  readonly grants: readonly ReferenceGrant[]
+  /** Whether a Secret of the release's namespace has a certificate. */
+  readonly hasCertificate: (secret: string) => boolean
+}
+
+export interface ListenerPlan {
+  readonly listener: GatewayListener
+  /** Kinds of routes that it takes. */
+  readonly kinds: readonly RouteKind[]
+  /** What keeps it from being served; empty where nothing does. */
+  readonly problems: readonly Condition[]
+  /** How many routes it has. */
+  routes: number
+}
+
+/** What listeners of each protocol are in the entry, and which routes they take. */
+const PROTOCOLS: ReadonlyMap<string, { readonly entry: string; readonly kind: RouteKind; readonly tls: boolean }> =
+  new Map([
+    ['HTTP', { entry: 'http', kind: 'HTTPRoute', tls: false }],
+    ['HTTPS', { entry: 'http', kind: 'HTTPRoute', tls: true }],
+    ['TCP', { entry: 'tcp', kind: 'TCPRoute', tls: false }],
+    ['TLS', { entry: 'tcp', kind: 'TCPRoute', tls: true }],
+  ])
+
+const MIN_VERSION = 'api-gateway.consul.hashicorp.com/tls_min_version'
+const MAX_VERSION = 'api-gateway.consul.hashicorp.com/tls_max_version'
+const TLS_VERSION = /^(?:TLS_AUTO|TLSv1_[0-3])$/
+
+const versionsOf = ({ tls }: GatewayListener) => ({
+  MinVersion: tls?.options?.[MIN_VERSION] ?? '',
+  MaxVersion: tls?.options?.[MAX_VERSION] ?? '',
+})
+
+export function planListeners(gateway: Gateway, objects: CertificateObjects): readonly ListenerPlan[] {
+  const { listeners } = gateway.spec
+  return listeners.map((listener) => {
+    const protocol = PROTOCOLS.get(listener.protocol)
+    const isAllowed = listener.allowedRoutes?.kinds?.some(
+      ({ group = GATEWAY_GROUP, kind }) => group === GATEWAY_GROUP && kind === protocol?.kind,
+    )
+    const problems = [...conflictsOf(listener, listeners), ...listenerProblems(gateway, listener, objects)]
+    return { listener, kinds: protocol && isAllowed !== false ? [protocol.kind] : [], problems, routes: 0 }
+  })
+}
+
+/** The Secrets that a gateway may mount, whether they exist or not. */
+export function permittedSecrets(gateway: Gateway, objects: CertificateObjects): readonly string[] {
+  const refs = gateway.spec.listeners.flatMap(secretsOf).filter((ref) => !refusalOfSecret(gateway, ref, objects))
+  return [...new Set(refs.map(({ name }) => name))].sort()
+}
+
+const secretsOf = ({ protocol, tls }: GatewayListener) =>
+  PROTOCOLS.get(protocol)?.tls === true ? (tls?.certificateRefs ?? []) : []
+
+const isSupported = ({ protocol, tls }: GatewayListener): boolean =>
+  PROTOCOLS.has(protocol) && (PROTOCOLS.get(protocol)?.tls === false || (tls?.mode ?? 'Terminate') === 'Terminate')
+
+/** The listeners of a port are one Envoy listener. Where they contradict each other, the Gateway API forbids picking one. */
+function conflictsOf(listener: GatewayListener, all: readonly GatewayListener[]): readonly Condition[] {
+  if (!isSupported(listener)) return []
+  for (const other of all) {
+    if (other === listener || other.port !== listener.port || !isSupported(other)) continue
+    const conflict = (reason: string, what: string) => {
+      const message = `listener "${other.name}" has the same port ${what}`
+      return [condition('Accepted', false, 'PortUnavailable', message), condition('Conflicted', true, reason, message)]
+    }
+    if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
+    if (PROTOCOLS.get(listener.protocol)?.entry === 'tcp') {
+      return conflict('HostnameConflict', 'and connections are not routed by hostname')
+    }
+    if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
+    if (JSON.stringify(versionsOf(other)) !== JSON.stringify(versionsOf(listener))) {
+      return conflict('ProtocolConflict', 'and other TLS versions')
+    }
+  }
+  return []
+}
+
+function* listenerProblems(
+  gateway: Gateway,
+  listener: GatewayListener,
+  objects: CertificateObjects,
+): Generator<Condition> {
+  const { protocol, tls } = listener
+  const known = PROTOCOLS.get(protocol)
+  const unsupported = (reason: string, what: string) => condition('Accepted', false, reason, `${what} is not supported`)
+  if (!isSupported(listener)) {
+    yield unsupported('UnsupportedProtocol', known === undefined ? `protocol "${protocol}"` : `tls.mode "${tls?.mode}"`)
+    return
+  }
+  if (listener.port === SIDECAR_PORTS.ready) {
+    const message = `port ${listener.port} is the one at which gateways say that they are ready`
+    yield condition('Accepted', false, 'PortUnavailable', message)
+  }
+  const field = known?.tls === false && tls !== undefined ? `tls with ${protocol}` : unsupportedListenerField(listener)
+  if (field !== undefined) yield unsupported('UnsupportedValue', field)
+  for (const [key, value] of Object.entries(tls?.options ?? {})) {
+    const isVersion = (key === MIN_VERSION || key === MAX_VERSION) && TLS_VERSION.test(value)
+    if (!isVersion) yield unsupported('UnsupportedValue', `tls.options "${key}: ${value}"`)
+  }
+  const refs = secretsOf(listener)
+  if (known?.tls && refs.length === 0) yield invalidCertificate('it has no certificate in tls.certificateRefs')
+  for (const ref of refs) {
+    const refusal = refusalOfSecret(gateway, ref, objects)
+    if (refusal) yield refusal
+    else if (!objects.hasCertificate(ref.name)) {
+      yield invalidCertificate(`there is no Secret "${objects.namespace}/${ref.name}" with tls.crt and tls.key`)
+    }
+  }
+}
+
+const invalidCertificate = (message: string) => condition('ResolvedRefs', false, 'InvalidCertificateRef', message)
+
+/** Why a gateway may not have a Secret, whether it is there or not. */
+function refusalOfSecret(
+  { metadata: { namespace: own = '' } }: Gateway,
+  { group = '', kind = 'Secret', name, namespace: named = own }: ObjectReference,
+  { namespace, grants }: CertificateObjects,
+): Condition | undefined {
+  if (group !== '' || kind !== 'Secret') return invalidCertificate(`a certificate is in a Secret, not in a "${kind}"`)
+  if (!isGranted(grants, { kind: 'Gateway', namespace: own }, { kind, name, namespace: named })) {
+    const message = `no ReferenceGrant lets it name Secret "${named}/${name}"`
+    return condition('ResolvedRefs', false, 'RefNotPermitted', message)
+  }
+  if (named === namespace) return undefined
+  return invalidCertificate(
+    `gateways run in namespace "${namespace}" and have the Secrets of that one: put "${name}" there`,
+  )
+}
+
+const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
+
+/**
+ * The served listener that would receive the requests for the hostname of one that is not served. The latter then stays in the config
+ * entry without routes, so that its requests get a 404 rather than the routes of other namespaces.
+ */
+export function fallbackOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
+  const { port, hostname } = plan.listener
+  if (isServed(plan) || hostname === undefined) return undefined
+  const served = all.flatMap((each) => (isServed(each) && each.listener.port === port ? [each.listener] : []))
+  if (served.some((each) => each.hostname === hostname)) return undefined
+  return served.find((each) => PROTOCOLS.get(each.protocol)?.entry === 'http' && covers(each.hostname ?? '', hostname))
+}
+
+/** The field `Listeners` of the config entry. */
+export function entryListeners(all: readonly ListenerPlan[]): readonly object[] {
+  const hosts = new Set<string>()
+  return all.flatMap((plan) => {
+    const { name, hostname = '', port } = plan.listener
+    const source = isServed(plan) ? plan.listener : fallbackOf(plan, all)
+    if (source === undefined || hosts.has(`${hostname}:${port}`)) return []
+    hosts.add(`${hostname}:${port}`)
+    const Certificates = secretsOf(source).map((secret) => ({ Kind: 'file-system-certificate', Name: secret.name }))
+    const Protocol = PROTOCOLS.get(source.protocol)?.entry
+    return [{ Name: name, Hostname: hostname, Port: port, Protocol, TLS: { Certificates, ...versionsOf(source) } }]
+  })
+}
