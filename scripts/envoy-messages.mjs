@@ -37,6 +37,10 @@ const NEWER = {
 }
 /** Fields that Envoy has in messages of the package: what stands there, and what stands beside it. */
 const NEWER_FIELDS = {
+  'envoy/config/rbac/v3/rbac.proto': [
+    'message Permission {',
+    'message SourcedMetadata { type.matcher.v3.MetadataMatcher metadata_matcher = 1; } SourcedMetadata sourced_metadata = 14;',
+  ],
   'envoy/extensions/wasm/v3/wasm.proto': [
     'bool fail_open = 5;',
     'enum FailurePolicy { UNSPECIFIED = 0; FAIL_CLOSED = 2; FAIL_OPEN = 3; } FailurePolicy failure_policy = 7;',
