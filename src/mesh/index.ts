@@ -2,9 +2,13 @@
  * mesh/: config entries, intentions, discovery chains, what one proxy must know. Pure.
  */
 
-export { authorizeConnection, authorizeRequest, type CallerRules, type CallRequest } from './calls/authorize.ts'
+export { authorizeConnection, authorizeRequest, type CallerRules } from './calls/authorize.ts'
 export { type DialAttempt, dialPlan, pickWeighted } from './calls/dial-plan.ts'
+export { type CallRequest, MAX_HEADER_VALUES } from './calls/request-headers.ts'
+export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } from './calls/request-normalization.ts'
+export { MAX_DECODINGS, pathConditions } from './calls/request-path.ts'
 export { KNOWN_RETRY_CONDITIONS, type RequestRoute, routedNode, routeRequest } from './calls/route.ts'
+export type { TextCondition } from './calls/text-match.ts'
 export { type CallersSaid, losesCallers, OTHERS, ToldCallers } from './calls/told-callers.ts'
 export { compileChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'

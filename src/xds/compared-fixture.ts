@@ -9,6 +9,7 @@ import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from './resources/kinds.ts'
+import { withoutReadings } from './resources/readings-fixture.ts'
 import { RETRIED } from './resources/routes.ts'
 import { RETRY_BUDGET } from './resources/upstream-limits.ts'
 import { ELSEWHERE } from './resources/values.ts'
@@ -23,7 +24,7 @@ export function compared(kind: ResourceKind, resources: readonly object[]): Read
   const schema = registry.getMessage(message)!
   const options = { registry, useProtoFieldName: true }
   const entries = resources.map((resource) => {
-    const value = fromJson(schema, today(withoutNames(resource)) as JsonValue, options)
+    const value = fromJson(schema, today(withoutReadings(withoutNames(resource))) as JsonValue, options)
     return [String((resource as Json)[key]), inOrder(toJson(schema, value, options))] as const
   })
   return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)))

@@ -35,6 +35,7 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
   if (scenario.name === 'mesh-gateway-two-datacenters' && kind === 'clusters') {
     return resources.map((cluster) => (isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...MOVING } : cluster))
   }
+  if (scenario.name === 'inbound-l7-permissions') return withoutEarlierAllow(resources)
   if (scenario.name === 'inbound-expose-checks') return withGrpcCheck(resources, kind)
   if (scenario.name !== 'api-gateway-two-hosts' || kind !== 'routes') return resources
   return JSON.parse(JSON.stringify(resources), (key, value: unknown) => {
@@ -61,6 +62,12 @@ function withOutboundRds(recorded: Recorded): Recorded {
 /** Consul's terminating gateways end a request after 15 s, whatever the caller's route allows. */
 const withoutDefaultTimeouts = (routes: readonly object[]): readonly object[] =>
   JSON.parse(JSON.stringify(routes), (key, value) => (key === 'route' ? { ...NO_TIMEOUTS, ...value } : value))
+
+/** Consul excludes the requests of an earlier allow from a later allow, which changes no decision. */
+const withoutEarlierAllow = (resources: readonly object[]): readonly object[] =>
+  JSON.parse(JSON.stringify(resources), (key, value) =>
+    key === 'rules' && Array.isArray(value) ? value.filter((rule) => !rule.not_rule?.and_rules) : value,
+  )
 
 function withGrpcCheck(resources: readonly object[], kind: ResourceKind): readonly object[] {
   const text = JSON.stringify(resources)

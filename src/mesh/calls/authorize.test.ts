@@ -17,7 +17,7 @@ import {
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
-import { pathReadings } from './request-path.ts'
+import { readPath } from './request-path.ts'
 
 const WEB = 'spiffe://t.consul/ns/default/dc/dc1/svc/web'
 
@@ -159,13 +159,13 @@ test('what cannot be checked opens nothing: tokens, costly patterns, requests of
   assert.deepEqual([allowed, byRequest, asks(tcp, '/')], [false, false, false])
 })
 
-test('pathReadings() bears any text, and leaves no dots, double slashes or encoded letters', () => {
+test('readPath() bears any text, and leaves no dots, double slashes or encoded letters', () => {
   const random = seededRandom(5)
   const parts = ['/', '.', '..', '%2e', '%2F', '%25', '%5c', '\\', ';', 'a', '%61', '?', '%', '\u0000', '%41', '//']
   for (let round = 0; round < 20_000; round++) {
     const length = 1 + Math.floor(random.float() * 12)
     const text = `/${Array.from({ length }, () => parts[Math.floor(random.float() * parts.length)]).join('')}`
-    for (const reading of pathReadings(text) ?? []) {
+    for (const reading of Object.values(readPath(text) ?? {}).flat()) {
       assert.ok(reading.startsWith('/'))
       assert.doesNotMatch(reading, /\/\.\.?(\/|$)|%(61|41|2e)/i, text)
     }

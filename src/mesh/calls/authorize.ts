@@ -13,8 +13,9 @@ import type { HttpPermission, IntentionPermission } from '#codec'
 import { decisive } from '../intentions/view.ts'
 import { parseServiceSpiffeId, seesRequests } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarRuleset } from '../rulesets/ruleset.ts'
-import { type PathReadings, pathReadings, rulePath } from './request-path.ts'
-import { matchesWhole, textFits } from './text-match.ts'
+import { type CallRequest, matchesEveryReading, matchesSomeReading, valuesOf } from './request-headers.ts'
+import { type PathReadings, pathConditions, readPath } from './request-path.ts'
+import { isAboutPresence, textFits } from './text-match.ts'
 
 /** The decision about a caller, with the rule that made it; without a rule it was the default. */
 export interface ConnectionDecision {
@@ -26,16 +27,8 @@ export interface ConnectionDecision {
 
 /** What a sidecar decides by: the part of its ruleset that is about callers. */
 export interface CallerRules extends Pick<SidecarRuleset, 'TrustDomain'> {
-  readonly Public: Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol'>
-}
-
-/** An HTTP request, as far as intentions look at it. */
-export interface CallRequest {
-  readonly method: string
-  /** Path and query, as they were sent. */
-  readonly target: string
-  /** The values of each header, by its name in lower case. */
-  readonly headers: ReadonlyMap<string, readonly string[]>
+  readonly Public: Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol'> &
+    Partial<Pick<PublicListener, 'Normalization'>>
 }
 
 /**
@@ -45,7 +38,7 @@ export interface CallRequest {
  */
 export function authorizeConnection(ruleset: CallerRules, spiffeId: string): ConnectionDecision {
   const caller = parseServiceSpiffeId(spiffeId)
-  if (caller === undefined || caller.trustDomain !== ruleset.TrustDomain) {
+  if (caller === undefined || !spiffeId.startsWith(`spiffe://${ruleset.TrustDomain}/ns/default/`)) {
     return { allowed: false, byRequest: false, rule: undefined }
   }
   const { Rules, DefaultAllow, Protocol } = ruleset.Public
@@ -66,8 +59,10 @@ export function authorizeConnection(ruleset: CallerRules, spiffeId: string): Con
 export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request: CallRequest): boolean {
   const { allowed, byRequest, rule } = authorizeConnection(ruleset, spiffeId)
   if (!byRequest || !rule) return allowed
-  const paths = pathReadings(request.target)
-  if (!paths) return false
+  const readings = readPath(request.target)
+  if (!readings) return false
+  const isNormalized = !ruleset.Public.Normalization?.InsecureDisablePathNormalization
+  const paths = { ...readings, literal: isNormalized ? [] : request.target.split('?', 1) }
   const decisive = rule.Permissions.find((permission) => fits(permission, request, paths))
   return decisive ? allowsAlone(decisive) : ruleset.Public.DefaultAllow
 }
@@ -75,42 +70,39 @@ export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request
 /** Whether a permission allows what it fits, without a token. */
 const allowsAlone = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
 
-type Readings = readonly boolean[]
+type Paths = PathReadings & { readonly literal: readonly string[] }
 
-function fits(permission: IntentionPermission, request: CallRequest, paths: PathReadings): boolean {
+function fits(permission: IntentionPermission, request: CallRequest, paths: Paths): boolean {
   const { HTTP } = permission
-  const allows = allowsAlone(permission)
-  const one = (readings: Readings) => (allows ? readings.every(Boolean) : readings.some(Boolean))
   if (HTTP === null) return true
+  const grants = allowsAlone(permission)
   const methods = HTTP.Methods ?? []
   return (
     (methods.length === 0 || methods.includes(request.method)) &&
-    one(pathFits(HTTP, paths, allows)) &&
-    (HTTP.Header ?? []).every((header) =>
-      one(headerFits(header, request.headers.get(header.Name.toLowerCase()), allows)),
-    )
+    pathFits(HTTP, paths, grants) &&
+    (HTTP.Header ?? []).every((header) => headerFits(header, valuesOf(request, header.Name), grants))
   )
 }
 
-/** @param allows - what the permission does: a pattern that is too costly to match never opens anything */
-function pathFits(
-  { PathExact, PathPrefix, PathRegex }: HttpPermission,
-  paths: PathReadings,
-  allows: boolean,
-): Readings {
-  if (PathExact !== '') return paths.map((path, reading) => path === rulePath(PathExact)[reading])
-  if (PathPrefix !== '')
-    return paths.map((path, reading) => path.startsWith(rulePath(PathPrefix)[reading] ?? PathPrefix))
-  if (PathRegex !== '') return paths.map((path) => matchesWhole(PathRegex, path, !allows))
-  return [true]
+/** @param grants - whether a match lets the request in. A pattern that is too costly to match never does. */
+function pathFits(http: HttpPermission, paths: Paths, grants: boolean): boolean {
+  const conditions = pathConditions(http, grants)
+  if (!conditions) return true
+  const results = (['literal', 'exact', 'generous'] as const).flatMap((reading) =>
+    paths[reading].map((path) => textFits(conditions[reading], path, !grants)),
+  )
+  return grants ? results.every(Boolean) : results.some(Boolean)
 }
 
 type HeaderPermission = NonNullable<HttpPermission['Header']>[number]
 
-/** A header that came several times is read as its first value, its last, or all in one. */
-function headerFits(permission: HeaderPermission, values: readonly string[] | undefined, allows: boolean): Readings {
-  const { Invert } = permission
-  const found = (value: string) => textFits(permission, value, Invert ? allows : !allows)
-  if (!values) return [Invert]
-  return [...new Set([...values, values.join(',')])].map((value) => found(value) !== Invert)
+/** An absent header matches an inverted condition, so that leaving it out does not pass "deny unless". */
+function headerFits(condition: HeaderPermission, values: readonly string[] | undefined, grants: boolean): boolean {
+  const { Invert } = condition
+  if (!values || isAboutPresence(condition)) return (values !== undefined) !== Invert
+  const found =
+    grants === Invert
+      ? matchesSomeReading(values, (value) => textFits(condition, value, true))
+      : matchesEveryReading(values, (value) => textFits(condition, value, false))
+  return found !== Invert
 }

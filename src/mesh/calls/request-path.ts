@@ -1,53 +1,110 @@
 /**
- * The path of a request, in each way in which somebody behind a proxy may read it.
+ * The readings of a request path that intentions are matched against.
  *
- * `/public/..%2fadmin`, `//admin` and `/admin;x` are other texts than `/admin`, and for some servers the same path. A rule
- * that looks at one text only is passed by writing another. So a path has two readings: as it was sent, with what RFC 3986
- * calls equal made equal, and as the most generous server would take it.
+ * `/public/..%2fadmin`, `//admin` and `/admin;x` are not the string `/admin`, but some servers route them there. So a path has two
+ * readings: the exact one (RFC 3986 normalisation), and the generous one of a server that decodes and merges all it can.
+ *
+ * Envoy computes the same readings in xds/resources/request-reader.ts. Change both together.
  */
+import type { HttpPermission } from '#codec'
+import type { TextCondition } from './text-match.ts'
 
-/** Times that a generous server decodes a path at most. */
-const MAX_DECODINGS = 3
+/** How often a generous server percent-decodes a path at most. */
+export const MAX_DECODINGS = 3
 const UNRESERVED = /^[A-Za-z0-9._~-]$/
+/** Control characters stay encoded: `.` in a regex does not match a line break. */
+const PRINTABLE = /^[ -~]$/
+const VALID = /^\/(?:[!"$&-~]|%(?!00)[0-9A-Fa-f]{2})*$/
 
-/** The readings of a path; equal ones stand once. */
-export type PathReadings = readonly string[]
+/** The readings of a path, without duplicates. `generous` has only those that differ from the exact reading. */
+export interface PathReadings {
+  readonly exact: readonly string[]
+  readonly generous: readonly string[]
+}
 
 /**
- * The readings of a request's target without its query; undefined for what is no path (`*`, `http://…`), is wrongly
- * encoded, or holds characters that have to be encoded: nobody needs these, and servers disagree about them.
+ * The readings of a request target without its query; undefined if it is no path (`*`, `http://…`), has a malformed escape, `%00`, a
+ * fragment, a space or a character outside ASCII.
+ *
+ * Envoy normalises a path first and forwards the result. That result is read here too, so nothing passes that Envoy would deny.
  */
-export function pathReadings(target: string): PathReadings | undefined {
+export function readPath(target: string): PathReadings | undefined {
   const [path = ''] = target.split('?', 1)
-  // Controls, spaces, quotes, "#", "<", ">", "^", "`", "{", "|", "}", and all that is not ASCII.
-  if (!/^\/(?:[!$&-;=?-\]_a-z~]|%[0-9A-Fa-f]{2})*$/.test(path) || /%00/.test(path)) return undefined
-  return [...new Set([exactReading(path), generousReading(path)])]
+  if (!VALID.test(path)) return undefined
+  const [exact, generous] = [new Set<string>(), new Set<string>()]
+  // Envoy 1.40 takes `..;x` for a dot segment, and 1.36 does not.
+  const withoutDotParameters = path.replace(/([/\\](?:\.|%2e){1,2});[^/\\]*/gi, '$1')
+  for (const form of new Set([path, normalizedPath(path), normalizedPath(withoutDotParameters)])) {
+    const [strict, loose] = [exactReading(form), generousReading(form)]
+    exact.add(strict)
+    if (loose !== strict) generous.add(loose)
+  }
+  return { exact: [...exact], generous: [...generous] }
 }
 
-/** A path of a rule as it has to be compared with a reading, by the reading's place in the list. */
-export function rulePath(path: string): readonly [exact: string, generous: string] {
-  return [exactReading(path), generousReading(path)]
+/** What the path of a permission requires of each reading. */
+export interface PathConditions {
+  /** For the path as it was sent, where normalisation is turned off. */
+  readonly literal: TextCondition
+  readonly exact: TextCondition
+  readonly generous: TextCondition
 }
 
-function decoded(path: string, isWanted: (character: string) => boolean): string {
-  return path.replace(/%[0-7][0-9A-Fa-f]/g, (code) => {
-    const character = String.fromCharCode(Number.parseInt(code.slice(1), 16))
-    return isWanted(character) ? character : code.toUpperCase()
-  })
+/**
+ * The conditions of a permission on the path; undefined if it has none.
+ *
+ * @param grants - whether a match lets the request in
+ */
+export function pathConditions(http: HttpPermission, grants: boolean): PathConditions | undefined {
+  const { PathExact, PathPrefix, PathRegex: Regex } = http
+  const path = PathExact || PathPrefix
+  if (path === '') return Regex === '' ? undefined : { literal: { Regex }, exact: { Regex }, generous: { Regex } }
+  const condition = (reading: (path: string) => string): TextCondition =>
+    PathExact === '' ? { Prefix: prefixReading(path, reading) } : { Exact: reading(path) }
+  // A deny of `//` or `/a;` is about that spelling, and not about all of `/` or `/a`.
+  const isAboutSpelling = !grants && /\/\/|[;\\]/.test(fullyDecoded(path))
+  return {
+    literal: condition((same) => same),
+    exact: condition(exactReading),
+    generous: condition(isAboutSpelling ? exactReading : generousReading),
+  }
 }
 
-function exactReading(path: string): string {
-  return withoutDots(decoded(path, (character) => UNRESERVED.test(character)))
+/** The last segment of a prefix is incomplete: `/.` stands for `/.git`, and is no dot segment. */
+function prefixReading(prefix: string, reading: (path: string) => string): string {
+  const continued = reading(`${prefix}\u0001`)
+  return continued.endsWith('%01') ? continued.slice(0, -3) : continued
 }
+
+/** The path as Envoy's `normalize_path` forwards it. */
+export const normalizedPath = (path: string): string =>
+  withoutDots(decoded(escaped(path), UNRESERVED, (code) => code).replaceAll('\\', '/'))
+
+const exactReading = (path: string): string => withoutDots(decoded(escaped(path), UNRESERVED))
 
 function generousReading(path: string): string {
-  let text = path
-  for (let times = 0; times < MAX_DECODINGS; times++) text = decoded(text, () => true)
-  const plain = text
+  const plain = fullyDecoded(path)
     .replaceAll('\\', '/')
     .replace(/;[^/]*/g, '')
     .replace(/\/{2,}/g, '/')
   return withoutDots(plain)
+}
+
+function fullyDecoded(path: string): string {
+  let text = escaped(path)
+  for (let times = 0; times < MAX_DECODINGS; times++) text = decoded(text, PRINTABLE)
+  return text
+}
+
+/** Percent-encodes the characters that a path must not contain. */
+const escaped = (path: string): string => path.toWellFormed().replace(/[^!-~]|["<>^`{|}]/gu, encodeURIComponent)
+
+/** @param kept - how an escape is written that stays encoded */
+function decoded(path: string, wanted: RegExp, kept = (code: string) => code.toUpperCase()): string {
+  return path.replace(/%[0-9A-Fa-f]{2}/g, (code) => {
+    const character = String.fromCharCode(Number.parseInt(code.slice(1), 16))
+    return wanted.test(character) ? character : kept(code)
+  })
 }
 
 /** Removes `.` and `..` with what they stand for (RFC 3986 §5.2.4). */

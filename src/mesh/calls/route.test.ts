@@ -108,7 +108,7 @@ test('routeRequest() splits by weight behind a route, and collects what both say
   while (found.service !== 'web') found = routeOf(upstream, '/r')
   assert.deepEqual(
     found.requestHeaders.map(({ Set: set, Remove }) => set ?? Remove),
-    [['x-from'], { 'x-from': 'split' }],
+    [{ 'x-from': 'split' }, ['x-from']],
   )
 })
 

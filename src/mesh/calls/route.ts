@@ -2,14 +2,16 @@
  * Where a request to an upstream goes: by path, header, query and method as service-router says, by weight as
  * service-splitter says.
  *
+ * Conditions mean what they mean in Envoy.
+ *
  * Source: Consul's documentation of service-router and service-splitter.
  */
 import type { Random } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDestination, RouteHttpMatch } from '#codec'
 import type { RulesetUpstream } from '../rulesets/ruleset.ts'
-import type { CallRequest } from './authorize.ts'
 import { pickWeighted } from './dial-plan.ts'
-import { matchesWhole, textFits } from './text-match.ts'
+import { type CallRequest, routedValues } from './request-headers.ts'
+import { isAboutPresence, matchesWhole, textFits } from './text-match.ts'
 
 const NS_PER_MS = 1e6
 
@@ -55,11 +57,13 @@ export function routeRequest(upstream: RulesetUpstream, request: CallRequest, ra
   )
   const node = split?.NextNode ?? routed
   const destination = route?.Definition?.Destination ?? undefined
-  const modifiers = [destination, split?.Definition]
+  // Envoy applies the split's changes first, so the route's win.
+  const modifiers = [split?.Definition, destination]
+  const timeoutNs = Number(destination?.RequestTimeout || nodes[node]?.Resolver?.RequestTimeout || 0)
   return {
     cluster: upstream.ClusterOfNode[node] ?? '',
     target: [rewritten(path, route?.Definition?.Match?.HTTP, destination?.PrefixRewrite), ...query].join('?'),
-    timeoutMs: Number(destination?.RequestTimeout || nodes[node]?.Resolver?.RequestTimeout || 0) / NS_PER_MS,
+    timeoutMs: Math.max(0, timeoutNs / NS_PER_MS),
     requestHeaders: modifiers.flatMap((each) => each?.RequestHeaders ?? []),
     responseHeaders: modifiers.flatMap((each) => each?.ResponseHeaders ?? []),
     retries: destination?.NumRetries || 1,
@@ -71,19 +75,26 @@ export function routeRequest(upstream: RulesetUpstream, request: CallRequest, ra
 function matches(match: RouteHttpMatch | null, request: CallRequest, path: string, query: string): boolean {
   if (match === null) return true
   const methods = match.Methods ?? []
-  const parameters = new URLSearchParams(query)
   return (
     (methods.length === 0 || methods.includes(request.method)) &&
     pathMatches(match, path) &&
     (match.Header ?? []).every((condition) => {
-      const values = request.headers.get(condition.Name.toLowerCase())
-      return (values !== undefined && textFits(condition, values.join(','), false)) !== condition.Invert
+      const values = routedValues(request, condition.Name)
+      // An absent header matches no condition on its value, inverted or not.
+      if (!values) return condition.Invert && isAboutPresence(condition)
+      return values.some((value) => textFits(condition, value, false)) !== condition.Invert
     }) &&
     (match.QueryParam ?? []).every((condition) => {
-      const value = parameters.get(condition.Name)
-      return value !== null && textFits(condition, value, false)
+      const value = parameterOf(query, condition.Name)
+      return value !== undefined && textFits(condition, value, false)
     })
   )
+}
+
+/** The first value of a query parameter. Neither names nor values are decoded. */
+function parameterOf(query: string, name: string): string | undefined {
+  const found = query.split('&').find((parameter) => parameter.split('=', 1)[0] === name)
+  return found?.slice(name.length + 1)
 }
 
 function pathMatches({ PathExact, PathPrefix, PathRegex, CaseInsensitive }: RouteHttpMatch, path: string): boolean {

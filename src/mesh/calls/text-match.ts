@@ -3,7 +3,7 @@
  */
 import { proxyRegexMatches } from '#codec'
 
-/** A condition: the first of its fields that is set counts. */
+/** A condition. Entries set one field; with none, every text matches. */
 export interface TextCondition {
   readonly Present?: boolean
   readonly Exact?: string
@@ -20,16 +20,20 @@ export interface TextCondition {
  * @param ifTooCostly - what a pattern counts as that takes too long to match
  */
 export function textFits(condition: TextCondition, text: string, ifTooCostly: boolean): boolean {
-  const { Present, Exact, Prefix, Suffix, Contains, Regex = '', IgnoreCase } = condition
-  if (Present) return true
-  const folded = (either: string) => (IgnoreCase ? either.toLowerCase() : either)
+  const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
+  // Envoy ignores the case of ASCII letters only.
+  const folded = (either: string) => (IgnoreCase ? either.replace(/[A-Z]+/g, (upper) => upper.toLowerCase()) : either)
   const found = folded(text)
   if (Exact) return found === folded(Exact)
+  if (Regex) return matchesWhole(Regex, text, ifTooCostly)
   if (Prefix) return found.startsWith(folded(Prefix))
   if (Suffix) return found.endsWith(folded(Suffix))
-  if (Contains) return found.includes(folded(Contains))
-  return matchesWhole(Regex, text, ifTooCostly)
+  return !Contains || found.includes(folded(Contains))
 }
+
+/** Whether a condition asks only for presence. */
+export const isAboutPresence = ({ Exact, Prefix, Suffix, Contains, Regex }: TextCondition): boolean =>
+  !(Exact || Prefix || Suffix || Contains || Regex)
 
 /**
  * Whether a pattern matches a text from its beginning to its end.

@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
 import { FairPlaces, formatHostPort, messageOf, networkOf } from '#base'
-import { allExposed, type SidecarRuleset } from '#mesh'
+import { allExposed, type SidecarRuleset, XFCC } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
 import { allApplied } from '../all-applied.ts'
 import type { ProxyDependencies } from './dependencies.ts'
@@ -107,7 +107,8 @@ export class Exposed {
     const context: RequestsContext = {
       clock,
       destination: ({ target }) => {
-        const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock })
+        // These clients have no certificate, and Envoy removes the header here too.
+        const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock }, [XFCC])
         return protocol === 'https'
           ? { ...plain, dial: async (signal) => encrypted(await plain.dial(signal), signal) }
           : plain

@@ -44,6 +44,9 @@ export function headerValues(raw: readonly string[]): Map<string, readonly strin
   return values
 }
 
+/** The runtime reads header bytes as Latin-1, while Envoy compares them with the UTF-8 of a rule. */
+const asUtf8 = (bytes: string): string => (/[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes)
+
 const HOST_NAMES = [':authority', 'host']
 
 /**
@@ -51,7 +54,7 @@ const HOST_NAMES = [':authority', 'host']
  * write both: a rule on either is one on all that is there.
  */
 export function askedHeaders(raw: readonly string[]): Map<string, readonly string[]> {
-  const values = headerValues(raw)
+  const values = headerValues(raw.map(asUtf8))
   const hosts = [...new Set(HOST_NAMES.flatMap((name) => values.get(name) ?? []))]
   if (hosts.length > 0) for (const name of HOST_NAMES) values.set(name, hosts)
   return values
@@ -78,7 +81,10 @@ export function changedHeaders(raw: readonly string[], changes: readonly HeaderM
     )
     const gone = [...(replacing ?? []).map(([name]) => name), ...(Remove ?? []).filter((name) => isChangeable(name))]
     const keys = new Set(gone.map((name) => name.toLowerCase()))
-    pairs = [...pairs.filter(([name]) => !keys.has(name.toLowerCase())), ...(replacing ?? []), ...(adding ?? [])]
+    // Envoy applies Set after Add.
+    const replaced = new Set((replacing ?? []).map(([name]) => name.toLowerCase()))
+    const added = (adding ?? []).filter(([name]) => !replaced.has(name.toLowerCase()))
+    pairs = [...pairs.filter(([name]) => !keys.has(name.toLowerCase())), ...(replacing ?? []), ...added]
   }
   return pairs.flat()
 }

@@ -2,24 +2,41 @@
  * The side of a sidecar that the mesh calls: TLS with a certificate of the federation → intentions → the application.
  *
  * Rules hold for connections that are open, too: when they change, each connection that could not be made any more is
- * closed at once. Where the rule about a caller is about requests, or requests have a time limit, each single one is looked at
- * (requests.ts).
+ * closed at once. Where the rule about a caller is about requests, requests have a timeout, or `mesh` normalises or sanitises them,
+ * each request is parsed (requests.ts).
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
 import { FairPlaces, formatHostPort, messageOf } from '#base'
-import { authorizeConnection, authorizeRequest, type SidecarRuleset, seesRequests } from '#mesh'
+import {
+  authorizeConnection,
+  authorizeRequest,
+  type CallRequest,
+  type NormalizedRequest,
+  normalizeRequest,
+  normalizesRequests,
+  type SidecarRuleset,
+  seesRequests,
+} from '#mesh'
 import { askingContextOf, listenOn, MAX_PENDING_CONNECTIONS, PendingConnections, type TlsIdentity } from '#net'
 import { type Drainable, opening, Relay } from '../relay.ts'
 import { identityOf } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { APP_FAILURE, appAddress, appDestination, dialApp } from './local-app.ts'
 import { rulesetAt } from './named-port.ts'
-import { Http1Requests, type RequestsConnection, type RequestsContext } from './requests.ts'
+import { Http1Requests, type Refusal, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
 /** The answer, worded as Envoy's. */
 const DENIAL = { status: 403, text: 'RBAC: access denied' }
+
+/** Envoy's response to a request that normalisation does not let through. gRPC clients follow no redirect. */
+function rejectionOf({ request, response }: NormalizedRequest): Refusal | undefined {
+  if (!response) return undefined
+  const isGrpc = request.headers.get('content-type')?.[0]?.startsWith('application/grpc')
+  if (response === 'reject' || isGrpc) return { status: 400, text: 'Bad Request' }
+  return { status: 307, text: '', headers: { location: request.target } }
+}
 
 /** Connections of callers at a time, unless the service says another number (`max_inbound_connections`). */
 export const MAX_CONNECTIONS = 8_192
@@ -172,18 +189,26 @@ export class Inbound {
   #passRequests(call: Call, ruleset: SidecarRuleset): void {
     const { clock, refused } = this.#dependencies
     const { Public } = ruleset
+    const normalized = (request: CallRequest) => normalizeRequest((this.#ruleset ?? ruleset).Public, request)
     const context: RequestsContext = {
       clock,
+      rejects: (request) => rejectionOf(normalized(request)),
       // The application can have another address, and other limits, than when the caller connected.
-      destination: ({ target }) => {
+      destination: (sent) => {
+        const { request, removedHeaders } = normalized(sent)
         const { LocalApp } = (this.#ruleset ?? ruleset).Public
         const { ConnectTimeoutMs: connectTimeoutMs, RequestTimeoutMs: timeoutMs } = LocalApp
-        return appDestination(appAddress(LocalApp), target, { connectTimeoutMs, timeoutMs, clock })
+        return appDestination(
+          appAddress(LocalApp),
+          request.target,
+          { connectTimeoutMs, timeoutMs, clock },
+          removedHeaders,
+        )
       },
       denial: DENIAL,
       failure: APP_FAILURE,
       allows: (request) => {
-        if (this.#ruleset && authorizeRequest(this.#ruleset, call.caller, request)) return true
+        if (this.#ruleset && authorizeRequest(this.#ruleset, call.caller, normalized(request).request)) return true
         // A query may hold secrets.
         const [path] = request.target.split('?', 1)
         refused('permission', `"${call.caller}" may not ask for ${request.method} ${JSON.stringify(path)}`)
@@ -205,8 +230,8 @@ export class Inbound {
   #passing(ruleset: SidecarRuleset, caller: string): 'bytes' | 'requests' | undefined {
     const { allowed, byRequest, rule } = authorizeConnection(ruleset, caller)
     const { Protocol, LocalApp } = ruleset.Public
-    const isTimed = LocalApp.RequestTimeoutMs > 0 && seesRequests(Protocol)
-    if (byRequest || (allowed && isTimed)) return 'requests'
+    const isParsed = seesRequests(Protocol) && (LocalApp.RequestTimeoutMs > 0 || normalizesRequests(ruleset.Public))
+    if (byRequest || (allowed && isParsed)) return 'requests'
     if (allowed) return 'bytes'
     const by = rule ? `intention of source "${rule.Source}"` : 'default'
     this.#dependencies.refused('intention', `"${caller}" may not call "${ruleset.Service}": ${by}`)

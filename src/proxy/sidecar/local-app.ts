@@ -3,6 +3,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
+import { HeaderModifiers } from '#codec'
 import type { LocalApp } from '#mesh'
 import { type DialOptions, dialSocket, dialTcp } from '#net'
 import { type Destination, UNCHANGED } from './destination.ts'
@@ -28,12 +29,14 @@ export function dialApp(app: AppAddress, options: Omit<DialOptions, 'host' | 'po
   return 'socketPath' in app ? dialSocket(app.socketPath, options) : dialTcp({ ...options, ...app })
 }
 
-/** The application as the destination of a request, which reaches it as it came. */
+/** The application as the destination of a request. @param removedHeaders - the only change on the way there */
 export function appDestination(
   app: AppAddress,
   target: string,
   { timeoutMs, connectTimeoutMs, clock }: AppLimits & { readonly clock: Clock },
+  removedHeaders: readonly string[],
 ): Destination {
   const dial = (signal: AbortSignal) => dialApp(app, { timeoutMs: connectTimeoutMs, clock, signal })
-  return { ...UNCHANGED, name: JSON.stringify(app), dial, target, timeoutMs }
+  const requestHeaders = removedHeaders.length === 0 ? [] : [HeaderModifiers.of({ Remove: removedHeaders })]
+  return { ...UNCHANGED, name: JSON.stringify(app), dial, target, timeoutMs, requestHeaders }
 }

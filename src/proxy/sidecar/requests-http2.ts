@@ -41,6 +41,8 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
       // 'close' follows.
     })
     const call = callOf(headers, raw)
+    const rejection = context.rejects?.(call)
+    if (rejection) return refuse(stream, rejection)
     const over = connection.begin(call)
     if (!over) return refuse(stream, context.denial)
     stream.once('close', over)
@@ -135,9 +137,9 @@ function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): 
 }
 
 /** Answers a call that nobody has answered yet. */
-function refuse(stream: ServerHttp2Stream, { status, text }: Refusal): void {
+function refuse(stream: ServerHttp2Stream, { status, text, headers }: Refusal): void {
   if (stream.destroyed || stream.closed || stream.headersSent) return
-  stream.respond({ ':status': status, 'content-type': 'text/plain' })
+  stream.respond({ ':status': status, 'content-type': 'text/plain', ...headers })
   stream.end(text)
 }
 
@@ -154,5 +156,9 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
 const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0] : [...values])
 
 function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): CallRequest {
-  return { method: headers[':method'] ?? '', target: headers[':path'] ?? '', headers: askedHeaders(raw) }
+  const values = askedHeaders(raw)
+  // HTTP/2 may split the cookie header into one field for each cookie (RFC 9113 §8.2.3).
+  const cookies = values.get('cookie')
+  if (cookies) values.set('cookie', [cookies.join('; ')])
+  return { method: headers[':method'] ?? '', target: headers[':path'] ?? '', headers: values }
 }

@@ -27,6 +27,7 @@ const WITHOUT_BODY: ReadonlySet<string> = new Set(['GET', 'HEAD', 'DELETE', 'OPT
 export interface Refusal {
   readonly status: number
   readonly text: string
+  readonly headers?: Readonly<Record<string, string>>
 }
 
 /** The answer, worded as Envoy's. */
@@ -35,6 +36,8 @@ export const TIMED_OUT: Refusal = { status: 504, text: 'upstream request timeout
 /** Who decides about requests, and where they go. */
 export interface RequestsContext {
   readonly clock: Clock
+  /** The response to a request that is rejected or redirected before `allows` is asked. */
+  readonly rejects?: (request: CallRequest) => Refusal | undefined
   /** Asked before each request, and again about those under way when the rules have changed. */
   readonly allows: (request: CallRequest) => boolean
   /** The answer to requests that intentions deny. */
@@ -146,9 +149,10 @@ export class Http1Requests {
     if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false
     const { connection } = served
     const call = callOf(request)
-    const over = connection.begin(call)
+    const rejection = connection.context.rejects?.(call)
+    const over = rejection ? undefined : connection.begin(call)
     if (!over) {
-      refuse(response, connection.context.denial)
+      refuse(response, rejection ?? connection.context.denial)
       request.resume()
       return
     }
@@ -162,7 +166,8 @@ export class Http1Requests {
   #onUpgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     const served = this.#served.get(socket)
     const call = callOf(request)
-    const over = isWebSocket(request) ? served?.connection.begin(call) : undefined
+    const isAdmitted = isWebSocket(request) && !served?.connection.context.rejects?.(call)
+    const over = isAdmitted ? served?.connection.begin(call) : undefined
     if (!served || !over) {
       socket.write('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n')
       socket.destroySoon()
@@ -253,8 +258,8 @@ function limitTime(request: IncomingMessage, response: ServerResponse, timeoutMs
   })
 }
 
-function refuse(response: ServerResponse, { status, text }: Refusal): void {
-  response.writeHead(status, { 'content-type': 'text/plain' }).end(text)
+function refuse(response: ServerResponse, { status, text, headers }: Refusal): void {
+  response.writeHead(status, { 'content-type': 'text/plain', ...headers }).end(text)
 }
 
 function isWebSocket({ headers }: IncomingMessage): boolean {

@@ -40,12 +40,22 @@ function isCaller(principal: Principal, asked: Asked): boolean {
 }
 
 function permits(permission: Permission, asked: Asked): boolean {
-  const { any, and_rules: all, or_rules: some, not_rule: not, url_path: url, header, metadata } = permission
+  const {
+    any,
+    and_rules: all,
+    or_rules: some,
+    not_rule: not,
+    url_path: url,
+    header,
+    metadata,
+    sourced_metadata: sourced,
+  } = permission
   if (any) return true
   if (all) return (all.rules ?? []).every((each) => permits(each, asked))
   if (some) return (some.rules ?? []).some((each) => permits(each, asked))
   if (not) return !permits(not, asked)
   if (metadata) return isFound(metadata, asked)
+  if (sourced?.metadata_matcher) return isFound(sourced.metadata_matcher, asked)
   if (url?.path) return asked.path !== undefined && fits(url.path, asked.path)
   if (header?.name === ':method' && header.string_match) return fits(header.string_match, asked.method ?? '')
   throw new Error(`no such permission is known: ${JSON.stringify(permission)}`)

@@ -9,6 +9,7 @@ import { type Access, requestAccess } from './intentions.ts'
 import { tokenFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import type { Manager } from './listener-settings.ts'
+import { REQUEST_READER, requestReader } from './request-reader.ts'
 
 /** The HTTP settings of the `mesh` config entry. */
 export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
@@ -25,7 +26,7 @@ export interface InboundHandling extends Omit<HttpHandling, 'more'> {
 export function inboundManager({ mesh, access, forwardsCaller, filters = [], ...handling }: InboundHandling): Filter {
   return httpManager({
     ...handling,
-    filters: [...(access ? accessFilters(access) : []), ...filters],
+    filters: [...(access ? accessFilters({ ...access, ...mesh }) : []), ...filters],
     more: { ...normalization(mesh.Normalization), ...(forwardsCaller && !mesh.HidesCaller ? APPEND_CALLER : {}) },
   })
 }
@@ -33,7 +34,7 @@ export function inboundManager({ mesh, access, forwardsCaller, filters = [], ...
 /** The RBAC filter's name in an escape-hatch listener. */
 const OWN_RBAC = 'connect_authz'
 /** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
-export const RESERVED_FILTERS: readonly string[] = [OWN_RBAC]
+export const RESERVED_FILTERS: readonly string[] = [OWN_RBAC, REQUEST_READER]
 
 /**
  * Applies intentions and `mesh` to the connection manager of an escape-hatch listener, including upgrades with filters of their own.
@@ -60,7 +61,11 @@ export function inboundOverrides(manager: Manager, listener: Access & MeshHttp):
 }
 
 function accessFilters(access: Access, rbacName?: string): HttpFilter[] {
-  return [...tokenFilter(access), { ...requestAccess(access), ...(rbacName ? { name: rbacName } : {}) }]
+  return [
+    ...tokenFilter(access),
+    requestReader(access.Rules),
+    { ...requestAccess(access), ...(rbacName ? { name: rbacName } : {}) },
+  ]
 }
 
 const APPEND_CALLER: Manager = {

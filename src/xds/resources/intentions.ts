@@ -6,19 +6,20 @@
  * permission those requests that an earlier one fits.
  */
 import { foldCase } from '#base'
-import type { HttpPermission, IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
+import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
 import { type IntentionRule, type PublicListener, seesRequests } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { tokenConditions } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
-import { headerMatch, methodMatch } from './matches.ts'
+import { allRules, INVALID_REQUEST, type Permission, requestsOf } from './request-conditions.ts'
+import { readsRequests } from './request-reader.ts'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
-type Permission = Message<'envoy.config.rbac.v3.Permission'>
 type Rules = Message<'envoy.config.rbac.v3.RBAC'>
 
 /** Who may call, and what is asked for. */
-export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' | 'JwtProviders'>
+export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' | 'JwtProviders'> &
+  Partial<Pick<PublicListener, 'Normalization'>>
 
 /**
  * What happens to callers of whom only some requests are allowed: each request is judged, here or by a later filter; or nobody
@@ -47,7 +48,8 @@ export const requestAccess = (listener: Access): HttpFilter => ({
   }),
 })
 
-function accessRules({ Rules: rules, DefaultAllow, JwtProviders }: Access, requests: Requests): Rules {
+function accessRules(access: Access, requests: Requests): Rules {
+  const { Rules: rules, DefaultAllow, JwtProviders } = access
   const whole: Principal[] = []
   const policies: Record<string, Message<'envoy.config.rbac.v3.Policy'>> = {}
   for (const [index, rule] of rules.entries()) {
@@ -61,7 +63,7 @@ function accessRules({ Rules: rules, DefaultAllow, JwtProviders }: Access, reque
       const token = tokenPrincipal(rule, rule.Permissions[0]!, JwtProviders)
       whole.push({ and_ids: { ids: [callers, DefaultAllow ? { not_id: token } : token] } })
     } else {
-      const permissions = permissionsOf(rule, DefaultAllow, JwtProviders)
+      const permissions = permissionsOf(rule, access)
       if (permissions.length > 0) policies[`consul-intentions-layer7-${index}`] = { permissions, principals: [callers] }
     }
   }
@@ -123,19 +125,37 @@ function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Princi
   return { and_ids: { ids: [identity(rule), ...before.map((each) => ({ not_id: identity(each) }))] } }
 }
 
-/** The requests that get the answer which is not the default. */
-function permissionsOf(rule: IntentionRule, isDefaultAllow: boolean, providers: readonly JwtProvider[]): Permission[] {
-  const conditions = rule.Permissions.map(({ HTTP }) => requestsOf(HTTP))
-  return rule.Permissions.flatMap((permission, index) => {
-    const isAllowed = permission.Action === 'allow'
-    const tokens = isAllowed ? requirementsOf(rule, permission).map((each) => tokenPermission(each, providers)) : []
-    // Where calls are allowed, those without the token are what is denied.
-    if (isDefaultAllow && isAllowed && tokens.length === 0) return []
-    if (!isDefaultAllow && !isAllowed) return []
-    const token = isDefaultAllow && tokens.length > 0 ? [{ not_rule: allRules(tokens) }] : tokens
-    const earlier = conditions.slice(0, index).reverse()
-    return [allRules([conditions[index]!, ...earlier.map((each) => ({ not_rule: each })), ...token])]
-  })
+/**
+ * The requests whose result is not the default. A permission decides about a request unless an earlier one does; only earlier ones
+ * that can decide otherwise have to be excluded.
+ */
+function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normalization }: Access): Permission[] {
+  const isNormalized = !Normalization?.InsecureDisablePathNormalization
+  const listed: Permission[] = []
+  const excluded: Permission[] = []
+  for (const permission of rule.Permissions) {
+    const matching = (grants: boolean) => requestsOf(permission.HTTP, grants, isNormalized)
+    const isAllow = permission.Action === 'allow'
+    const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
+    if (tokens.length > 0) {
+      // Without the token the permission is a deny, so it covers a request of which only one reading matches.
+      const covered = matching(false)
+      const granted = [matching(true), ...tokens]
+      listed.push(
+        allRules(
+          DefaultAllow
+            ? [covered, ...excluded, { not_rule: allRules(granted) }]
+            : [matching(true), ...excluded, ...tokens],
+        ),
+      )
+      excluded.unshift({ not_rule: covered })
+    } else if (isAllow === DefaultAllow) excluded.unshift({ not_rule: matching(isAllow) })
+    else listed.push(allRules([matching(isAllow), ...excluded]))
+  }
+  if (!readsRequests(rule)) return listed
+  return DefaultAllow
+    ? [...listed, INVALID_REQUEST]
+    : listed.map((each) => allRules([each, { not_rule: INVALID_REQUEST }]))
 }
 
 /** The tokens that a permission needs, each of them. */
@@ -147,8 +167,6 @@ function requirementsOf({ JWT: ofAll }: IntentionRule, { JWT: own }: IntentionPe
 const NOTHING = { not_rule: { any: true } } satisfies Permission
 const NOBODY = { not_id: { any: true } } satisfies Principal
 
-const allRules = (rules: readonly Permission[]): Permission =>
-  rules.length === 1 ? rules[0]! : { and_rules: { rules } }
 const allIds = (ids: readonly Principal[]): Principal => (ids.length === 1 ? ids[0]! : { and_ids: { ids } })
 
 function tokenPermission(requirement: JwtRequirement, providers: readonly JwtProvider[]): Permission {
@@ -167,17 +185,4 @@ function tokenPrincipal(
       return ids.length === 0 ? NOBODY : ids.length === 1 ? ids[0]! : { or_ids: { ids } }
     }),
   )
-}
-
-/** The requests that a permission is about. */
-function requestsOf(http: HttpPermission | null): Permission {
-  if (http === null) return { any: true }
-  const { PathExact, PathPrefix, PathRegex, Header, Methods } = http
-  const rules: Permission[] = []
-  if (PathExact !== '') rules.push({ url_path: { path: { exact: PathExact } } })
-  else if (PathPrefix !== '') rules.push({ url_path: { path: { prefix: PathPrefix } } })
-  else if (PathRegex !== '') rules.push({ url_path: { path: { safe_regex: { regex: PathRegex } } } })
-  for (const condition of Header ?? []) rules.push({ header: headerMatch(condition) })
-  if (Methods && Methods.length > 0) rules.push({ header: methodMatch(Methods) })
-  return rules.length === 0 ? { any: true } : allRules(rules)
 }

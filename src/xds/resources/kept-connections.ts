@@ -4,9 +4,10 @@
  * When a listener changes, Envoy goes on to judge requests of older connections by the older rules: each connection lets one more
  * request in, up to ten minutes later. New routes hold for all connections at once, so they say the rules of their listener again.
  */
-import { type Message, typed, typeUrlOf } from '../messages.ts'
+import { type AnyMessage, type Message, typed, typeUrlOf } from '../messages.ts'
 import type { Filter, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { type Manager, managerOf, withChains } from './listener-settings.ts'
+import { REQUEST_READER } from './request-reader.ts'
 import { ADS } from './values.ts'
 
 const RULES = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
@@ -42,7 +43,11 @@ type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
 
 /** What a listener's filters say about who may call, by the filters' names; undefined where none does. */
 function rulesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined {
-  const found = filters.flatMap(({ name = '', typed_config: config }) => {
+  const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
+    if (name === REQUEST_READER) {
+      const { default_source_code: source_code } = config as Message<'envoy.extensions.filters.http.lua.v3.Lua'>
+      return source_code ? [[name, typed('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { source_code })]] : []
+    }
     if (config?.['@type'] !== RULES) return []
     const { '@type': _, ...rbac } = config as Message<'envoy.extensions.filters.http.rbac.v3.RBAC'> & {
       '@type': string

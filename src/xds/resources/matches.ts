@@ -1,6 +1,7 @@
 /**
  * Conditions about requests: those of routes and those of intentions, as Envoy has them.
  */
+import type { TextCondition } from '#mesh'
 import type { Message } from '../messages.ts'
 
 type HeaderMatcher = Message<'envoy.config.route.v3.HeaderMatcher'>
@@ -19,31 +20,34 @@ export interface HeaderCondition {
   readonly IgnoreCase?: boolean
 }
 
+/** The matcher for a condition on a value; undefined if the value only has to be present. */
+export function stringMatch(condition: TextCondition): StringMatcher | undefined {
+  const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
+  const folded = IgnoreCase ? { ignore_case: true } : {}
+  if (Exact) return { exact: Exact, ...folded }
+  if (Regex) return { safe_regex: { regex: Regex } }
+  if (Prefix) return { prefix: Prefix, ...folded }
+  if (Suffix) return { suffix: Suffix, ...folded }
+  return Contains ? { contains: Contains, ...folded } : undefined
+}
+
 /** The condition about a header. */
 export function headerMatch(condition: HeaderCondition): HeaderMatcher {
-  const { Name, Present, Exact, Prefix, Suffix, Contains = '', Regex, Invert, IgnoreCase = false } = condition
-  const found: StringMatcher | undefined =
-    Exact !== ''
-      ? { exact: Exact }
-      : Regex !== ''
-        ? { safe_regex: { regex: Regex } }
-        : Prefix !== ''
-          ? { prefix: Prefix }
-          : Suffix !== ''
-            ? { suffix: Suffix }
-            : Contains !== ''
-              ? { contains: Contains }
-              : undefined
+  const { Name, Present, Invert } = condition
+  const found = stringMatch(condition)
   return {
     name: Name,
-    ...(found ? { string_match: { ...found, ...(IgnoreCase ? { ignore_case: true } : {}) } } : {}),
+    ...(found ? { string_match: found } : {}),
     ...(!found && Present ? { present_match: true } : {}),
     ...(Invert ? { invert_match: true } : {}),
   }
 }
 
+/** Entries of earlier releases can have any text as a method. */
+const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+
 /** The condition that a request has one of some methods. */
 export const methodMatch = (methods: readonly string[]): HeaderMatcher => ({
   name: ':method',
-  string_match: { safe_regex: { regex: methods.join('|') } },
+  string_match: { safe_regex: { regex: methods.map(literal).join('|') } },
 })

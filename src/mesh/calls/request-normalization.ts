@@ -1,0 +1,57 @@
+/**
+ * The HTTP settings of the `mesh` config entry for the built-in sidecar: what Envoy's connection manager does to an inbound request
+ * before intentions see it.
+ */
+import type { InboundHttp } from '../rulesets/inbound-http.ts'
+import type { CallRequest } from './request-headers.ts'
+import { normalizedPath } from './request-path.ts'
+
+export const XFCC = 'x-forwarded-client-cert'
+const ESCAPED_SLASH = /%2f|%5c/gi
+const SLASH_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'])
+const UNDERSCORE_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'DROP_HEADER'])
+
+/** A request as intentions and the application see it. */
+export interface NormalizedRequest {
+  readonly request: CallRequest
+  readonly removedHeaders: readonly string[]
+  /** Set if the proxy responds itself: with 400, or with a redirect to the normalised target. */
+  readonly response?: 'reject' | 'redirect'
+}
+
+/** Whether the settings change or reject any request, so that the sidecar has to parse all of them. */
+export const normalizesRequests = ({ HidesCaller, Normalization }: InboundHttp): boolean =>
+  HidesCaller || changesPaths(Normalization) || UNDERSCORE_ACTIONS.has(Normalization.HeadersWithUnderscoresAction)
+
+const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHttp['Normalization']): boolean =>
+  MergeSlashes || SLASH_ACTIONS.has(PathWithEscapedSlashesAction)
+
+/** Applies the settings. Without a setting about paths, the application gets the path as it was sent. */
+export function normalizeRequest(settings: InboundHttp, request: CallRequest): NormalizedRequest {
+  if (!normalizesRequests(settings)) return { request, removedHeaders: [] }
+  const { HidesCaller, Normalization } = settings
+  const { PathWithEscapedSlashesAction: slashes, HeadersWithUnderscoresAction: underscores } = Normalization
+  const names = [...request.headers.keys()]
+  const underscored = UNDERSCORE_ACTIONS.has(underscores) ? names.filter((name) => name.includes('_')) : []
+  const removedHeaders = [...underscored, ...(HidesCaller && request.headers.has(XFCC) ? [XFCC] : [])]
+  const headers = new Map(request.headers)
+  for (const name of removedHeaders) headers.delete(name)
+
+  const [path = '', ...query] = request.target.split('?')
+  const hasEscapedSlash = path.search(ESCAPED_SLASH) >= 0
+  const target = changesPaths(Normalization) ? [pathOf(Normalization, path), ...query].join('?') : request.target
+  const normalized = { request: { ...request, target, headers }, removedHeaders }
+  const isRejected =
+    (underscores === 'REJECT_REQUEST' && underscored.length > 0) || (slashes === 'REJECT_REQUEST' && hasEscapedSlash)
+  if (isRejected) return { ...normalized, response: 'reject' }
+  return slashes === 'UNESCAPE_AND_REDIRECT' && hasEscapedSlash ? { ...normalized, response: 'redirect' } : normalized
+}
+
+/** The steps in Envoy's order. */
+function pathOf(settings: InboundHttp['Normalization'], path: string): string {
+  if (!path.startsWith('/')) return path
+  const { PathWithEscapedSlashesAction: slashes, InsecureDisablePathNormalization, MergeSlashes } = settings
+  const unescaped = SLASH_ACTIONS.has(slashes) ? path.replace(ESCAPED_SLASH, decodeURIComponent) : path
+  const resolved = InsecureDisablePathNormalization ? unescaped : normalizedPath(unescaped)
+  return MergeSlashes ? resolved.replace(/\/{2,}/g, '/') : resolved
+}

@@ -1,0 +1,72 @@
+/**
+ * The HTTP conditions of an intention's permission as RBAC permissions, with the semantics of mesh/calls/authorize.ts.
+ *
+ * Each condition uses Envoy's own matcher for a request with one reading, and the metadata of request-reader.ts for any other.
+ */
+import type { HttpPermission } from '#codec'
+import { pathConditions } from '#mesh'
+import type { Message } from '../messages.ts'
+import { type HeaderCondition, headerMatch, methodMatch, stringMatch } from './matches.ts'
+import { READINGS, REQUEST_READER } from './request-reader.ts'
+
+export type Permission = Message<'envoy.config.rbac.v3.Permission'>
+type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
+
+export const allRules = (rules: readonly Permission[]): Permission =>
+  rules.length === 1 ? rules[0]! : { and_rules: { rules } }
+const anyRule = (rules: readonly Permission[]): Permission => ({ or_rules: { rules } })
+const not = (not_rule: Permission): Permission => ({ not_rule })
+
+const reading = (keys: readonly string[], value: ValueMatcher): Permission => ({
+  sourced_metadata: { metadata_matcher: { filter: REQUEST_READER, path: keys.map((key) => ({ key })), value } },
+})
+const has = (...keys: readonly string[]): Permission => reading(keys, { present_match: true })
+
+/** Requests with a malformed path. */
+export const INVALID_REQUEST = has(READINGS.invalid)
+
+/**
+ * The requests that a permission matches.
+ *
+ * @param grants - whether a match lets the request in. Then every reading has to match; otherwise one is enough.
+ * @param isNormalized - whether Envoy normalises paths. If not, the application gets the path as sent, which is one more reading.
+ */
+export function requestsOf(http: HttpPermission | null, grants: boolean, isNormalized: boolean): Permission {
+  if (http === null) return { any: true }
+  const rules = [
+    ...pathRules(http, grants, isNormalized),
+    ...(http.Header ?? []).map((condition) => headerRule(condition, grants)),
+    ...(http.Methods?.length ? [{ header: methodMatch(http.Methods) }] : []),
+  ]
+  return rules.length === 0 ? { any: true } : allRules(rules)
+}
+
+function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): Permission[] {
+  const conditions = pathConditions(http, grants)
+  if (!conditions) return []
+  const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous].map(
+    stringMatch,
+  )
+  const plain = allRules([not(has(READINGS.exact)), { url_path: { path: exact } }])
+  const exactly = reading([READINGS.exact], { string_match: exact })
+  const generously = reading([READINGS.generous], { string_match: generous })
+  const rule = grants
+    ? anyRule([plain, allRules([exactly, anyRule([not(has(READINGS.generous)), generously])])])
+    : anyRule([plain, exactly, generously])
+  if (isNormalized) return [rule]
+  return [(grants ? allRules : anyRule)([rule, { url_path: { path: literal } }])]
+}
+
+/** An absent header matches an inverted condition, which Envoy's `invert_match` would not do. */
+function headerRule(condition: HeaderCondition, grants: boolean): Permission {
+  const string_match = stringMatch(condition)
+  if (!string_match) return { header: headerMatch(condition) }
+  const key = READINGS.header(condition.Name)
+  const plain = allRules([not(has(key, READINGS.some)), { header: headerMatch({ ...condition, Invert: false }) }])
+  const ambiguous =
+    grants === condition.Invert
+      ? reading([key, READINGS.some], { list_match: { one_of: { string_match } } })
+      : allRules(READINGS.every.map((field) => reading([key, field], { string_match })))
+  const matches = anyRule([plain, ambiguous])
+  return condition.Invert ? not(matches) : matches
+}

@@ -1,0 +1,141 @@
+/**
+ * A Lua filter that runs before RBAC and writes the other readings of an ambiguous request into dynamic metadata.
+ *
+ * Envoy's matchers see one spelling of a path, and treat repeated headers differently from version to version. Its own normalisation
+ * settings would change what the application receives. This filter changes nothing in the request, and writes no metadata for a request
+ * that has only one reading. It mirrors mesh/calls/request-path.ts and request-headers.ts.
+ */
+import { type IntentionRule, MAX_DECODINGS, MAX_HEADER_VALUES } from '#mesh'
+import { typed } from '../messages.ts'
+import type { HttpFilter } from './kinds.ts'
+
+/** The filter's name, and the namespace of its metadata. */
+export const REQUEST_READER = 'hanse.request_readings'
+
+/** Metadata keys. */
+export const READINGS = {
+  /** Set if the path is malformed, or the script has failed. */
+  invalid: 'invalid',
+  /** Set if the path has a reading other than itself. */
+  exact: 'exact',
+  /** Set if it differs from the exact reading. */
+  generous: 'generous',
+  /** Set if a header is repeated, a list or not ASCII. It has the fields below. */
+  header: (name: string) => `header:${name.toLowerCase()}`,
+  /** A list of all readings. */
+  some: 'some',
+  /** The joined values, then each distinct one; all missing if there are too many. */
+  every: Array.from({ length: MAX_HEADER_VALUES + 1 }, (_, index) => `every${index}`),
+} as const
+
+/** Whether a rule has conditions on the request, apart from tokens. */
+export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permissions.some(({ HTTP }) => HTTP !== null)
+
+/**
+ * The filter for a service's intentions. Where none needs it, it is there but disabled: routes can then enable it on connections that
+ * are open when the first one does (kept-connections.ts).
+ */
+export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
+  const type = 'envoy.extensions.filters.http.lua.v3.Lua'
+  if (!rules.some(readsRequests)) return { name: REQUEST_READER, typed_config: typed(type, {}), disabled: true }
+  const conditions = rules.flatMap(({ Permissions }) => Permissions.flatMap(({ HTTP }) => HTTP?.Header ?? []))
+  const names = new Set(conditions.filter(({ Present }) => !Present).map(({ Name }) => Name.toLowerCase()))
+  const headers = [...names]
+    .sort()
+    .map((name) => `[${quoted(READINGS.header(name))}] = ${quoted(name === 'host' ? ':authority' : name)}`)
+  const inline_string = `local HEADERS = { ${headers.join(', ')} }\n${SCRIPT}`
+  return { name: REQUEST_READER, typed_config: typed(type, { default_source_code: { inline_string } }) }
+}
+
+/** A Lua string literal in which no byte of a user's text has a meaning. */
+function quoted(text: string): string {
+  const bytes = Buffer.from(text).toString('latin1')
+  return `"${bytes.replace(/[^\w:.-]/g, (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, '0')}`)}"`
+}
+
+/** Every pattern runs in linear time. */
+const SCRIPT = String.raw`
+local function set(handle, key, value)
+  handle:streamInfo():dynamicMetadata():set("${REQUEST_READER}", key, value)
+end
+
+local function decoded(path, wanted)
+  return (path:gsub("%%%x%x", function(code)
+    local character = string.char(tonumber(code:sub(2), 16))
+    return character:find(wanted) and character or code:upper()
+  end))
+end
+
+local function without_dots(path)
+  local kept, is_dots = {}, false
+  for segment in path:gmatch("/([^/]*)") do
+    is_dots = segment == "." or segment == ".."
+    if segment == ".." then table.remove(kept) end
+    if not is_dots then kept[#kept + 1] = segment end
+  end
+  if is_dots then kept[#kept + 1] = "" end
+  return "/" .. table.concat(kept, "/")
+end
+
+local function read_path(handle, target)
+  local path = target:match("^[^?]*")
+  if path:find("^/[%w/._~-]*$") and not path:find("/[/.]") then return end
+  if not path:find('^/[!"$-~]*$') or path:find("%00", 1, true) or path:gsub("%%%x%x", ""):find("%", 1, true) then
+    return set(handle, "${READINGS.invalid}", true)
+  end
+  local escaped = path:gsub('["<>^\096{|}]', function(character) return ("%%%02X"):format(character:byte()) end)
+  local exact = without_dots(decoded(escaped, "[A-Za-z0-9._~-]"))
+  local generous = escaped
+  for _ = 1, ${MAX_DECODINGS} do generous = decoded(generous, "[ -~]") end
+  generous = without_dots((generous:gsub("\\", "/"):gsub(";[^/]*", ""):gsub("//+", "/")))
+  if exact ~= path or generous ~= path then set(handle, "${READINGS.exact}", exact) end
+  if generous ~= exact then set(handle, "${READINGS.generous}", generous) end
+end
+
+local SEQUENCES = {
+  "^[\194-\223][\128-\191]", "^\224[\160-\191][\128-\191]", "^[\225-\236\238\239][\128-\191][\128-\191]",
+  "^\237[\128-\159][\128-\191]", "^\240[\144-\191][\128-\191][\128-\191]",
+  "^[\241-\243][\128-\191][\128-\191][\128-\191]", "^\244[\128-\143][\128-\191][\128-\191]",
+}
+
+-- RE2 in UTF-8 mode matches no malformed byte, not even with ".*".
+local function well_formed(value)
+  return (value:gsub("[\128-\255][\128-\191]*", function(bytes)
+    local valid = ""
+    for _, sequence in ipairs(SEQUENCES) do valid = bytes:match(sequence) or valid end
+    return valid .. ("\239\191\189"):rep(#bytes - #valid)
+  end))
+end
+
+local function read_header(handle, headers, key, name)
+  local count = headers:getNumValues(name)
+  if count == 0 or (count == 1 and not headers:get(name):find("[,\128-\255]")) then return end
+  local values, some, seen = {}, {}, {}
+  local function add(reading)
+    if not seen[reading] then seen[reading], some[#some + 1] = true, reading end
+  end
+  for index = 1, count do
+    values[index] = well_formed(headers:getAtIndex(name, index - 1))
+    add(values[index])
+  end
+  local joined = table.concat(values, ",")
+  local readings = { ${READINGS.some} = some }
+  if #some <= ${MAX_HEADER_VALUES} then
+    for index = 0, ${MAX_HEADER_VALUES} do readings["every" .. index] = some[index] or joined end
+  end
+  add(joined)
+  for element in joined:gmatch("[^, \t][^,]*") do add(element:match("^.*[^ \t]")) end
+  set(handle, key, readings)
+end
+
+local function read(handle)
+  local headers = handle:headers()
+  read_path(handle, headers:get(":path") or "")
+  for key, name in pairs(HEADERS) do read_header(handle, headers, key, name) end
+end
+
+function envoy_on_request(handle)
+  -- Envoy lets a request continue when its script fails.
+  if not pcall(read, handle) then set(handle, "${READINGS.invalid}", true) end
+end
+`
