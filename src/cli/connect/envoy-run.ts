@@ -1,7 +1,7 @@
 /** `hanse connect envoy`: finds or registers the proxy, and starts Envoy for it. */
-import { networkInterfaces } from 'node:os'
 import { type HostPort, parseHostPort } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
+import { FREEBIND_WAN } from '#mesh'
 import { gatewayDefinition } from '#proxy'
 import { bootstrapOf } from '#xds'
 import { AgentApi } from '../agent-api.ts'
@@ -11,6 +11,7 @@ import { cliError } from '../errors.ts'
 import { addressFlag, advertisedAddresses } from './addresses.ts'
 import { becomeEnvoy, checkEnvoy, findEnvoy } from './envoy-program.ts'
 import { findProxy, ProxyService, type Wanted } from './registered-proxy.ts'
+import { envoyWanBind } from './wan-address.ts'
 import { xdsServer } from './xds-server.ts'
 
 const ADMIN: HostPort = { host: '127.0.0.1', port: 19_000 }
@@ -150,23 +151,26 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
   const config =
     binds.length > 0
       ? { envoy_gateway_no_default_bind: true, envoy_gateway_bind_addresses: Object.fromEntries(binds) }
-      : { envoy_gateway_bind_tagged_addresses: true }
-  // Other datacenters may call this very machine at another of its addresses. Where something else leads them here, it is not ours.
-  const isConfigured = binds.length > 0 || (wan.host !== lan.host && isOwnAddress(wan.host))
+      : await wanBindConfig(kind, lan, wan, flags)
   const deregisterAfter = flags.string('deregister-after-critical')
   const body = gatewayDefinition(
     { service, id: flags.string('proxy-id') ?? service, lan, wan, exposeServers },
     {
       kind,
       ...(deregisterAfter === undefined ? {} : { deregisterAfter }),
-      ...(isConfigured ? { config } : {}),
+      ...(config === undefined ? {} : { config }),
     },
   )
   await agent.send('Error registering the gateway', 'PUT', '/v1/agent/service/register', { body })
 }
 
-const isOwnAddress = (host: string): boolean =>
-  Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === host))
+/** Returns the proxy configuration that makes Envoy listen on the WAN address too; undefined where it cannot. */
+async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: Flags) {
+  const how = await envoyWanBind(lan, wan, !flags.bool('bootstrap'))
+  if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
+  // A key of its own: servers that cannot set freebind ignore it, and send no listener that Envoy would reject.
+  return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN]: true } : undefined
+}
 
 /** Where Envoy says that it is ready: where flags say, and of some gateways at the address of their service. */
 function readyAddress(flags: Flags, { Kind, Address, Port, TaggedAddresses }: ProxyService): HostPort | undefined {

@@ -1,30 +1,25 @@
 /** `hanse connect proxy -gateway=mesh`: runs the mesh gateway. */
-import { networkInterfaces } from 'node:os'
-import { aborted, formatHostPort, type HostPort, Metrics, systemClock, systemRandom } from '#base'
+import { aborted, formatHostPort, Metrics, systemClock, systemRandom } from '#base'
 import { LoginClient } from '#client'
 import { GatewayRegistration, gatewayFeed, MeshGateway, reportTraffic } from '#proxy'
 import { programClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { addressFlag, advertisedAddresses } from './addresses.ts'
 import { DRAIN_MS, logOf, stopped } from './proxy-run.ts'
+import { isActiveAddress, needsWanListener } from './wan-address.ts'
 
 const DEFAULT_SERVICE = 'mesh-gateway'
 /** How long the server may take to forget our token at the end. */
 const LOGOUT_MS = 2_000
-
-const isOther = (one: HostPort, other: HostPort) => one.host !== other.host || one.port !== other.port
-
-/** Whether an address is one of this machine; behind a load balancer or an address translation it is not. */
-function isOfThisMachine(host: string): boolean {
-  return Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === host))
-}
 
 /** Runs the mesh gateway until it is stopped. @returns the exit status */
 export async function runGateway(context: CommandContext): Promise<number> {
   const { flags, signal } = context
   const { lan, wan } = advertisedAddresses(flags)
   const bind = addressFlag(flags, 'bind-address', lan)
-  const alsoAt = !flags.has('bind-address') && isOther(wan, lan) && isOfThisMachine(wan.host) ? [wan] : []
+  const further = !flags.has('bind-address') && needsWanListener(bind, wan) ? [wan] : []
+  const [alsoAt, whenAvailable] =
+    further.length > 0 && (await isActiveAddress(wan.host)) ? [further, []] : [[], further]
   const log = logOf(context, 'gateway')
   const client = programClient(context)
   const drainMs = flags.durationMs('drain-timeout') ?? DRAIN_MS
@@ -33,6 +28,7 @@ export async function runGateway(context: CommandContext): Promise<number> {
     host: bind.host,
     port: bind.port,
     alsoAt,
+    whenAvailable,
     ownAddresses: [lan, wan],
     source: gatewayFeed(service, client, { clock: systemClock }),
     clock: systemClock,

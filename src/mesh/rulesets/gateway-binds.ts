@@ -15,12 +15,22 @@ type Config = Readonly<Record<string, unknown>>
 /** The address of an instance's virtual service, which no machine has. */
 const VIRTUAL = 'consul-virtual'
 
+/** Makes a mesh gateway listen on its tagged address `wan`, with IP_FREEBIND: the host need not have the address yet. */
+export const FREEBIND_WAN = 'envoy_gateway_freebind_wan_address'
+
+/** Whether a listener of a mesh gateway is bound with IP_FREEBIND. */
+export const isFreebind = ({ Name }: GatewayBind, config: Config): boolean =>
+  Name === 'wan' && isSaid(config[FREEBIND_WAN])
+
 /** The places at which a gateway listens, each once. */
 export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Config): readonly GatewayBind[] {
   const own = { Name: 'default', Address: proxy.Address || allAddresses(nodeAddress), Port: proxy.Port }
   const all = [
     ...(isSaid(config['envoy_gateway_no_default_bind']) ? [] : [own]),
     ...(isSaid(config['envoy_gateway_bind_tagged_addresses']) ? tagged(proxy.TaggedAddresses ?? {}) : []),
+    ...(proxy.Kind === 'mesh-gateway'
+      ? tagged(proxy.TaggedAddresses ?? {}).filter((bind) => isFreebind(bind, config))
+      : []),
     ...named(config['envoy_gateway_bind_addresses']),
   ]
   // A name or no port cannot be listened at, and one such listener would have Envoy refuse the others with it.

@@ -30,6 +30,7 @@ import {
 import { LimitedLog, listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingPlaces } from '#net'
 import { proxyError } from '../errors.ts'
 import { drain } from '../relay.ts'
+import { listenWhenAvailable } from './late-listener.ts'
 import { type Passage, PassedConnection, type StepLimits } from './passed-connection.ts'
 import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
@@ -60,6 +61,8 @@ export interface SniGatewayOptions {
   readonly port: number
   /** Further addresses to listen at. */
   readonly alsoAt?: readonly HostPort[]
+  /** Further addresses that this host may not have yet, or ever. Binding them is retried until it succeeds. */
+  readonly whenAvailable?: readonly HostPort[]
   /** The setting that chose the port, for errors. */
   readonly setting?: string
   /** Addresses under which others reach this gateway: never a destination, or a connection would run in circles. */
@@ -112,6 +115,9 @@ export class SniGateway {
   readonly #server: Server
   /** The servers for `alsoAt`, each with its address. */
   readonly #others: ReadonlyMap<Server, HostPort>
+  /** The servers for `whenAvailable`. */
+  readonly #late: ReadonlyMap<Server, HostPort>
+  readonly #closing = new AbortController()
   readonly #passage: Passage<Connection>
   readonly #open = new Set<Connection>()
   readonly #pending: PendingPlaces<Connection>
@@ -146,6 +152,7 @@ export class SniGateway {
     const create = () => createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket))
     this.#server = create()
     this.#others = new Map((options.alsoAt ?? []).map((at) => [create(), at]))
+    this.#late = new Map((options.whenAvailable ?? []).map((at) => [create(), at]))
   }
 
   /** At all addresses, or at none. @throws LISTEN_IN_USE, LISTEN_FAILED */
@@ -159,13 +166,17 @@ export class SniGateway {
       throw error
     }
     this.#address = listeningAddress(this.#server) ?? this.#address
-    for (const server of this.#servers) {
+    const logErrors = (server: Server) =>
       server.on('error', (error) => this.#log.warn('accept', 'cannot accept connection', { error: error.message }))
+    for (const server of [this.#server, ...this.#others.keys()]) logErrors(server)
+    const dependencies = { clock: this.#clock, log: this.#options.log ?? silentLogger, signal: this.#closing.signal }
+    for (const [server, at] of this.#late) {
+      void listenWhenAvailable(server, { ...at, setting }, dependencies).then(() => logErrors(server))
     }
   }
 
   get #servers(): readonly Server[] {
-    return [this.#server, ...this.#others.keys()]
+    return [this.#server, ...this.#others.keys(), ...this.#late.keys()]
   }
 
   get address(): HostPort {
@@ -197,12 +208,14 @@ export class SniGateway {
 
   /** Takes no more connections, and resolves when those that are open have ended, or when the time is over. */
   async drain(timeoutMs: number): Promise<void> {
+    this.#closing.abort()
     for (const server of this.#servers) server.close()
     await drain(() => [...this.#open], timeoutMs, this.#clock)
   }
 
   /** Stops listening and cuts every connection. */
   async close(): Promise<void> {
+    this.#closing.abort()
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())))
     for (const connection of this.#open) connection.cut()
     await Promise.all(closed)

@@ -5,7 +5,14 @@
  *
  * Source: docs/protocol/federation.md §6.
  */
-import { datacenterSni, type GatewayBind, type MeshGatewayRuleset, type RulesetEndpoint, serverSni } from '#mesh'
+import {
+  datacenterSni,
+  type GatewayBind,
+  isFreebind,
+  type MeshGatewayRuleset,
+  type RulesetEndpoint,
+  serverSni,
+} from '#mesh'
 import { typed } from '../messages.ts'
 import { assignments, discoveryOf, lookedUpOften, nameMeaning } from './discovery.ts'
 import { tcpProxyToAny } from './http-manager.ts'
@@ -47,7 +54,10 @@ export function meshGatewayResources(ruleset: MeshGatewayRuleset): ProxyResource
       ...[...services, ...servers].map((each) => passingCluster(ruleset, each)),
     ],
     endpoints: clusters.flatMap(({ name, endpoints }) => assignments(name, endpoints)),
-    listeners: ruleset.Binds.map((bind) => passingListener(bind, [...chains, { filters: bySni(STATISTICS) }])),
+    listeners: ruleset.Binds.map((bind) => ({
+      ...passingListener(bind, [...chains, { filters: bySni(STATISTICS) }]),
+      ...(isFreebind(bind, ruleset.Config) && { freebind: true }),
+    })),
     routes: [],
   }
 }

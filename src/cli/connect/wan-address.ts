@@ -1,0 +1,58 @@
+/**
+ * Whether a gateway can listen on its WAN address. The address may belong to a load balancer or NAT, or reach this host later:
+ * a link without carrier, a floating IP, a tunnel. The kernel is asked by binding, because the list of interfaces omits links
+ * that are not running.
+ */
+import { once } from 'node:events'
+import { createServer, isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { codeOf, type HostPort } from '#base'
+
+const FIRST_UNPRIVILEGED_PORT = 1024
+
+/** Binds a socket and closes it again. */
+async function probe(at: HostPort): Promise<'bound' | 'no-address' | 'failed'> {
+  const server = createServer((socket) => socket.destroy())
+  try {
+    await once(server.listen(at), 'listening')
+  } catch (error) {
+    return codeOf(error) === 'EADDRNOTAVAIL' ? 'no-address' : 'failed'
+  }
+  await new Promise((resolve) => server.close(resolve))
+  return 'bound'
+}
+
+/** Whether a running interface has the address, and it can be bound: an IPv6 address cannot while it is tentative. */
+export async function isActiveAddress(host: string): Promise<boolean> {
+  const isListed = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host))
+  return isListed && (await probe({ host, port: 0 })) === 'bound'
+}
+
+/** Whether a listener on `bind` leaves the WAN address without one. A host name is never bound. */
+export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
+  const isWildcard = bind.host === '::' || (bind.host === '0.0.0.0' && isIP(wan.host) === 4)
+  return isIP(wan.host) !== 0 && !(bind.port === wan.port && (isWildcard || bind.host === wan.host))
+}
+
+/**
+ * Decides how Envoy binds the WAN address. Envoy rejects a listener that it cannot bind, so `freebind` is chosen only where the
+ * port is free and allowed: behind a load balancer it may be neither.
+ *
+ * @param runsAsThisUser - false where only the bootstrap is printed, and Envoy may lack this process's privileges
+ */
+export async function envoyWanBind(
+  lan: HostPort,
+  wan: HostPort,
+  runsAsThisUser: boolean,
+): Promise<'bind' | 'freebind' | 'none'> {
+  if (wan.host === lan.host || isIP(wan.host) === 0) return 'none'
+  if (await isActiveAddress(wan.host)) return 'bind'
+  const isLanPort = wan.port === lan.port
+  if (!needsWanListener(lan, wan) || (!isLanPort && !runsAsThisUser && wan.port < FIRST_UNPRIVILEGED_PORT))
+    return 'none'
+  const found = await probe(wan)
+  if (found !== 'no-address') return found === 'bound' ? 'bind' : 'none'
+  if (process.platform !== 'linux') return 'none'
+  const anyAddress = { host: isIP(wan.host) === 6 ? '::' : '0.0.0.0', port: wan.port }
+  return isLanPort || (await probe(anyAddress)) === 'bound' ? 'freebind' : 'none'
+}

@@ -1,0 +1,43 @@
+/**
+ * Listens on an address that the host may get only later, such as a floating IP or that of a tunnel. Node cannot set
+ * IP_FREEBIND, so binding is retried. Once bound, the socket outlives a removal and return of the address.
+ */
+import type { Server } from 'node:net'
+import { type Clock, codeOf, formatHostPort, type HostPort, type Logger, messageOf, sleep } from '#base'
+import { listenOn } from '#net'
+
+const RETRY_MS = 1_000
+
+interface Dependencies {
+  readonly clock: Clock
+  readonly log: Logger
+  readonly signal: AbortSignal
+}
+
+/** Resolves when the server listens, or the signal is aborted. Logs each reason for a failure once. */
+export async function listenWhenAvailable(
+  server: Server,
+  at: HostPort & { readonly setting: string },
+  { clock, log, signal }: Dependencies,
+): Promise<void> {
+  const address = formatHostPort(at.host, at.port)
+  let logged = ''
+  while (!signal.aborted) {
+    try {
+      await listenOn(server, at)
+      if (signal.aborted) server.close()
+      else log.info('mesh gateway listening', { address })
+      return
+    } catch (error) {
+      const reason = messageOf(error)
+      // The usual case behind a load balancer or NAT.
+      const isAbsent = error instanceof Error && codeOf(error.cause) === 'EADDRNOTAVAIL'
+      if (reason !== logged) {
+        if (isAbsent) log.info('this host does not have the address; the gateway binds it if it appears', { address })
+        else log.warn('cannot listen on the address, retrying', { address, error: reason })
+      }
+      logged = reason
+    }
+    await sleep(clock, RETRY_MS, signal).catch(() => undefined)
+  }
+}
