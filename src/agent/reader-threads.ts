@@ -1,40 +1,131 @@
 /**
- * How many threads answer reads beside the main one, and since when: at rest they would only take memory.
+ * Scales reader threads: starts them when repeated reads need them, as many as CPU and memory allow, and stops them when the load is gone.
  */
 import type { DnsServer, HttpServer, Readers } from '#api'
-import { busyShare, type Clock, CORES } from '#base'
+import { busyShare, type Clock, CORES, cgroupLimits, type Logger, residentBytes } from '#base'
 
 /** A main thread that feeds more than so many has nothing left for what they cannot answer. */
 const MOST_READERS = 15
-const LOOK_EVERY_MS = 5_000
-/** From here on there is something to gain: the main thread is busy for this share of the time, and with repeated reads. */
-const BUSY_SHARE = 0.6
-const REPEATED_READS_PER_S = 1_000
+export const LOOK_EVERY_MS = 5_000
+/** Readers stop after this long without load. */
+export const IDLE_MS = 30_000
+/** Resident memory of one reader under load. An empty worker thread of Node takes 7 to 10 MiB. */
+export const READER_BYTES = 12 * 1024 * 1024
+/** Readers may add this share to the memory that the server uses without them. */
+const MEMORY_SHARE = 0.5
+/** No reader is started beyond this share of the cgroup's memory limit. */
+const LIMIT_SHARE = 0.75
+
+/** Readers start when the main thread's utilization and the cached reads per second both reach these values. */
+const AUTOMATIC = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
+/** With `performance.reader_threads` the operator wants readers for any sustained load. */
+const CONFIGURED = { busyShare: 0, startPerS: 100, stopPerS: 10 }
+
+/** What the process uses and may use. */
+export interface Resources {
+  cores(): number
+  memoryLimitBytes(): number
+  residentBytes(): number | undefined
+  /** Utilization of the main thread since the last call. */
+  busyShare(): number
+}
+
+const usableCores = (): number => Math.min(CORES, Math.floor(cgroupLimits().cores))
+
+const ownResources = (): Resources => ({
+  cores: usableCores,
+  memoryLimitBytes: () => cgroupLimits().memoryBytes,
+  residentBytes,
+  busyShare: busyShare(),
+})
+
+interface ScalingOptions {
+  readonly clock: Clock
+  readonly log: Logger
+  readonly http: Pick<HttpServer, 'answeredAgain'>
+  readonly dns: Pick<DnsServer, 'answeredAtOnce'>
+  readonly resources?: Resources
+}
+
+type Scaled = Pick<Readers, 'start' | 'stop' | 'count' | 'threads' | 'answers' | 'sharedBytes'>
 
 /** Whether there may ever be such threads. @param wanted - `performance.reader_threads` */
 export function mayHaveReaders(wanted: number | undefined): boolean {
-  return process.platform === 'linux' && (wanted ?? CORES - 1) > 0
+  return process.platform === 'linux' && (wanted ?? usableCores() - 1) > 0
 }
 
-/** Starts as many threads as are wanted, or once they pay as many as there are other cores. @returns ends the looking */
+/** Starts the configured readers, and from then on follows the load. @returns stops the scaling */
 export async function startReaders(
-  readers: Readers,
+  readers: Scaled,
   wanted: number | undefined,
-  { clock, http, dns }: { readonly clock: Clock; readonly http: HttpServer; readonly dns: DnsServer },
+  { clock, log, http, dns, resources = ownResources() }: ScalingOptions,
 ): Promise<() => void> {
-  if (wanted !== undefined) {
-    await readers.start(wanted)
-    return () => {}
+  const thresholds = wanted === undefined ? AUTOMATIC : CONFIGURED
+  const budget = new MemoryBudget(readers, resources)
+  const grow = async () => {
+    const most = wanted ?? Math.min(resources.cores() - 1, MOST_READERS)
+    const before = readers.count
+    const more = Math.min(most - before, budget.moreThreads())
+    if (more > 0) await readers.start(more)
+    budget.noteThreads()
+    if (readers.count > before) log.info('started reader threads', { running: readers.count, most })
   }
-  const share = busyShare()
-  const answered = () => http.answeredAgain + dns.answeredAtOnce
-  let before = 0
-  const looking = clock.every(LOOK_EVERY_MS, async () => {
+  if (wanted !== undefined) {
+    await grow()
+    if (readers.count < wanted) log.info('further reader threads start under load, as memory allows', { wanted })
+  }
+  const answered = () => http.answeredAgain + dns.answeredAtOnce + readers.answers
+  let before = answered()
+  let idleMs = 0
+  let growing: Promise<void> | undefined
+  const looking = clock.every(LOOK_EVERY_MS, () => {
     const answers = answered() - before
     before += answers
-    if (share() < BUSY_SHARE || answers < (REPEATED_READS_PER_S * LOOK_EVERY_MS) / 1_000) return
-    looking.cancel()
-    await readers.start(Math.min(CORES - 1, MOST_READERS))
+    const perS = (answers * 1_000) / LOOK_EVERY_MS
+    const isBusy = resources.busyShare() >= thresholds.busyShare
+    idleMs = perS < thresholds.stopPerS ? idleMs + LOOK_EVERY_MS : 0
+    if (growing !== undefined) return
+    budget.noteThreads()
+    if (idleMs >= IDLE_MS && readers.count > 0) {
+      log.info('stopping reader threads: the load is gone', { running: readers.count })
+      readers.stop()
+    } else if (isBusy && perS >= thresholds.startPerS) {
+      growing = grow().finally(() => {
+        growing = undefined
+      })
+    }
   })
   return () => looking.cancel()
+}
+
+/** Keeps the server within 1.5 times its memory without readers, and below its cgroup's limit. */
+class MemoryBudget {
+  readonly #readers: Scaled
+  readonly #resources: Resources
+  readonly #startBytes: number
+  /** The allocator may keep an ended thread's memory for the next thread, and that must not count as the server's own. */
+  #peakThreads = 0
+
+  constructor(readers: Scaled, resources: Resources) {
+    this.#readers = readers
+    this.#resources = resources
+    this.#startBytes = resources.residentBytes() ?? 0
+  }
+
+  /** How many more threads fit now. Threads that are still draining count. */
+  moreThreads(): number {
+    const { threads, sharedBytes } = this.#readers
+    const resident = this.#resources.residentBytes()
+    if (resident === undefined) return 0
+    const ownBytes = Math.max(this.#startBytes, resident - this.#peakThreads * READER_BYTES - sharedBytes)
+    const byShare = ownBytes * MEMORY_SHARE - threads * READER_BYTES - sharedBytes
+    const byLimit = this.#resources.memoryLimitBytes() * LIMIT_SHARE - resident
+    return Math.floor(Math.min(byShare, byLimit) / READER_BYTES)
+  }
+
+  noteThreads(): void {
+    const grownBytes = (this.#resources.residentBytes() ?? Number.POSITIVE_INFINITY) - this.#startBytes
+    const notReturned = Math.min(this.#peakThreads, Math.ceil(grownBytes / READER_BYTES))
+    this.#peakThreads = Math.max(notReturned, this.#readers.threads)
+  }
 }

@@ -1,5 +1,6 @@
 /** The servers that users ask, HTTP and DNS, as the configuration wants them. */
 import { type AgentPort, DnsServer, type HttpServer, httpApi, Readers } from '#api'
+import { openFileLimit } from '#base'
 import { isTokenKind } from './agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
@@ -36,13 +37,14 @@ export async function startUserServers(
   const log = logSink.logger('agent.readers')
   const staleMs = () => core.engine.staleMs()
   const directory = options.dataDir
-  const readers = new Readers({ clock, log, http, dns, directory, contact, staleMs, handshakeTimeoutMs })
+  const fileLimit = openFileLimit()
+  const readers = new Readers({ clock, log, http, dns, directory, fileLimit, contact, staleMs, handshakeTimeoutMs })
   started.add(readers, (running) => running.end())
   started.add(http, (running) => closeHttpServer(running, core))
   started.add(dns, (running) => running.close())
   started.add(readers, (running) => running.close())
   const opened = await openPorts(options.config, { http, dns, httpsIdentity: options.https() })
-  if (isShared) started.add(await startReaders(readers, wanted, { clock, http, dns }), (stop) => stop())
+  if (isShared) started.add(await startReaders(readers, wanted, { clock, log, http, dns }), (stop) => stop())
   // A default token says what those may see who bring none.
   core.tokens.onSet(() => readers.endLoans())
   const ports = { ...opened, ...core.grpc.addresses }

@@ -2,6 +2,7 @@
  * What this process uses of its machine: memory, the time that it stands still for garbage collection, and that for which a thread
  * is busy.
  */
+import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { PerformanceObserver, performance } from 'node:perf_hooks'
 
@@ -10,9 +11,23 @@ const NS_PER_MS = 1e6
 /** How many threads can work at one time, as far as this process may use the machine. */
 export const CORES = availableParallelism()
 
-/** Resident memory of the whole process. */
-export function residentBytes(): number {
-  return process.memoryUsage.rss()
+/** Resident memory of the whole process; undefined while it has no file descriptor left to find out. */
+export function residentBytes(): number | undefined {
+  try {
+    return process.memoryUsage.rss()
+  } catch {
+    return undefined
+  }
+}
+
+/** The process's limit of open files; infinite where the system does not report one. */
+export function openFileLimit(): number {
+  try {
+    const limit = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]
+    return Number(limit ?? Number.POSITIVE_INFINITY)
+  } catch {
+    return Number.POSITIVE_INFINITY
+  }
 }
 
 /** Returns a function that tells for which share of the time since its last call this thread was busy. */

@@ -26,6 +26,7 @@ export class DnsServer {
   readonly #options: DnsServerOptions
   readonly #responder: Responder
   readonly #listeners = new Set<Listener>()
+  readonly #udp = new Map<string, UdpSocket>()
   readonly #connections = new FairPlaces<Socket>(MAX_TCP_CONNECTIONS)
   #answeredAtOnce = 0
 
@@ -57,6 +58,11 @@ export class DnsServer {
     this.#responder.answeredElsewhere(times)
   }
 
+  /** Sends the response to a query that another thread has received at `host`. */
+  send(response: Buffer, to: { readonly host: string; readonly address: string; readonly port: number }): void {
+    this.#udp.get(to.host)?.send(response, to.port, to.address, ignore)
+  }
+
   /** The addresses at which other threads may listen by UDP. */
   get sharedPorts(): readonly Pick<Listener, 'host' | 'port'>[] {
     return this.#options.isShared ? [...this.#listeners].map(({ host, port }) => ({ host, port })) : []
@@ -79,12 +85,14 @@ export class DnsServer {
       port,
       close: async () => {
         this.#listeners.delete(listener)
+        if (this.#udp.get(host) === udp) this.#udp.delete(host)
         const ends = [closed(tcp), new Promise<void>((resolve) => udp.close(resolve))]
         for (const socket of this.#connections.items()) socket.destroy()
         await Promise.all(ends)
       },
     }
     this.#listeners.add(listener)
+    this.#udp.set(host, udp)
     return listener
   }
 

@@ -201,6 +201,11 @@ export class HttpServer {
     this.#shortWay.spread(share)
   }
 
+  /** Closes a connection after the response to its next request, which says `Connection: close`. */
+  closeAfterResponse(socket: Socket): void {
+    this.#shortWay.closeAfterResponse(socket)
+  }
+
   /**
    * Takes a connection that another thread has accepted at a shared port.
    *
@@ -214,7 +219,9 @@ export class HttpServer {
     const lent = this.isPlain && this.#isForCaller(known) ? known.plan.lend(known.gzip) : undefined
     if (lent === undefined) return undefined
     const { answer, onOutdated } = lent
-    const used = (times: number) => known.times.add(0, times)
+    // The loan must not keep the plan alive, with bodies that nothing counts.
+    const { times } = known
+    const used = (count: number) => times.add(0, count)
     return { answer, head: this.#writer.headOf(answer), body: answer.body, onOutdated, used }
   }
 

@@ -35,6 +35,7 @@ export class ShortWay {
   readonly #options: ShortWayOptions
   readonly #requests = new KnownRequests()
   readonly #repeats = new RepeatFilter()
+  readonly #connections = new WeakMap<Socket, Connection>()
   readonly #gathering = new Gathering()
   /** The connection whose bytes node:http reads at this moment. */
   #read: Connection | undefined
@@ -58,13 +59,14 @@ export class ShortWay {
     const [toParser, ...others] = socket.listeners('data')
     if (toParser === undefined || others.length > 0) return
     const connection = new Connection(this.#spread.time, onAnswered)
+    this.#connections.set(socket, connection)
     socket.removeListener('data', toParser as (chunk: Buffer) => void)
     const read = (chunk: Buffer) => {
       // node:http frees its parser with a connection that it ends, and knows nothing of bytes that wait here.
       if (socket.destroyed) return
       const bytes = connection.isAtStart ? knownText(chunk) : ''
       const known = bytes === '' ? undefined : this.#requests.get(bytes)
-      const leaves = connection.spreadAt < this.#spread.time && this.#leaves(connection)
+      const leaves = connection.mustClose || (connection.spreadAt < this.#spread.time && this.#leaves(connection))
       // Who does not read gets no further answers into memory: node:http stops to read from there.
       if (!leaves && connection.isFree && !socket.writableNeedDrain) {
         if (known !== undefined && this.#options.answer(known, socket)) {
@@ -109,6 +111,11 @@ export class ShortWay {
     this.#spread = { share, time: this.#spread.time + 1 }
   }
 
+  closeAfterResponse(socket: Socket): void {
+    const connection = this.#connections.get(socket)
+    if (connection !== undefined) connection.mustClose = true
+  }
+
   #leaves(connection: Connection): boolean {
     connection.spreadAt = this.#spread.time
     return this.#options.random.float() < this.#spread.share
@@ -142,6 +149,7 @@ class Connection {
   answered: KnownRequest | undefined
   /** The last time of spreading that it has heard of. */
   spreadAt: number
+  mustClose = false
 
   constructor(spreadAt: number, onAnswered: OnAnswered | undefined) {
     this.spreadAt = spreadAt

@@ -57,10 +57,10 @@ test('who is writing when the server ends gets the answer, whichever thread has 
 })
 
 test('all threads have an answer in the same memory, however many ask for it, and in whatever words', async (context) => {
-  const bodies = new Set<ArrayBufferLike>()
+  const bodies = new Set<number>()
   const original = Worker.prototype.postMessage
   context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToReader) {
-    if (message.kind === 'answered' && message.lent !== undefined) bodies.add(message.lent.body.buffer)
+    if (message.kind === 'answered' && message.lent !== undefined) bodies.add(message.lent.offset)
     original.call(this, message)
   })
   const { port } = await serve(2)

@@ -5,19 +5,20 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
 import { MAX_QUERY_BYTES } from '../dns/message.ts'
 import { type Loan, MAX_AGE_MS, type Marks } from './marks.ts'
-import type { FromReader, ToReader } from './messages.ts'
+import { DNS_CACHE_BYTES, type FromReader, type ToReader } from './messages.ts'
 
 const ID_BYTES = 2
 const MAX_QUESTION_BYTES = 320
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
-/** Questions that are known, and the bytes of their answers; the oldest goes first. One name has very many spellings. */
-const MAX_ANSWERS = 4096
-const MAX_ANSWER_BYTES = 32 * 1024 * 1024
+/** Approximate size of a cache entry, and of each of its buffers, without their contents. */
+const OBJECT_BYTES = 192
 /** Orders kept of an answer that has many, and how often they are used before one is made anew. */
 const ORDERS = 8
 const RENEW_EVERY = 64
 /** Questions that the main thread has not answered yet. What is beyond is dropped, as by a full socket. */
 const MAX_ASKED = 4096
+
+const bytesOf = (order: Buffer | undefined): number => (order === undefined ? 0 : OBJECT_BYTES + order.length)
 
 interface Asked {
   readonly socket: Socket
@@ -40,6 +41,7 @@ export class DnsReader {
   readonly #post: (message: FromReader) => void
   readonly #answers = new Map<string, KeptAnswer>()
   #bytes = 0
+  #maxBytes = DNS_CACHE_BYTES
   readonly #asked = new Map<number, Asked>()
   #lastId = 0
 
@@ -52,8 +54,14 @@ export class DnsReader {
   socket(host: string): Socket {
     const type = host.includes(':') ? 'udp6' : 'udp4'
     const socket = createSocket({ type, reusePort: true, recvBufferSize: RECEIVE_BUFFER_BYTES })
-    socket.on('message', (message, from) => this.#receive(socket, message, from))
+    socket.on('message', (message, from) => this.#receive(socket, host, message, from))
     return socket
+  }
+
+  /** Limits the cache; with 0 every query goes to the main thread. */
+  limit(maxBytes: number): void {
+    this.#maxBytes = maxBytes
+    this.#bound()
   }
 
   answered({ id, answer, lent }: ToReader & { readonly kind: 'datagram' }): void {
@@ -68,13 +76,13 @@ export class DnsReader {
     const known = this.#answers.get(question)
     if (known !== undefined && known.loan.slot === lent.loan.slot && known.loan.mark === lent.loan.mark) {
       const order = known.made++ % known.most
-      this.#bytes += bytes.length - (known.orders[order]?.length ?? 0)
+      this.#bytes += bytesOf(bytes) - bytesOf(known.orders[order])
       known.orders[order] = bytes
       this.#bound()
       return
     }
     this.#drop(question)
-    this.#bytes += bytes.length
+    this.#bytes += OBJECT_BYTES + question.length + bytesOf(bytes)
     this.#answers.set(question, {
       loan: lent.loan,
       orders: [bytes],
@@ -86,7 +94,7 @@ export class DnsReader {
   }
 
   #bound(): void {
-    while (this.#answers.size > MAX_ANSWERS || this.#bytes > MAX_ANSWER_BYTES) {
+    while (this.#bytes > this.#maxBytes) {
       const [oldest] = this.#answers.keys()
       if (oldest === undefined) return
       this.#drop(oldest)
@@ -94,18 +102,28 @@ export class DnsReader {
   }
 
   #drop(question: string): void {
-    for (const order of this.#answers.get(question)?.orders ?? []) this.#bytes -= order?.length ?? 0
+    const known = this.#answers.get(question)
+    if (known === undefined) return
+    this.#bytes -= OBJECT_BYTES + question.length
+    for (const order of known.orders) this.#bytes -= bytesOf(order)
     this.#answers.delete(question)
   }
 
-  #receive(socket: Socket, message: Buffer, from: RemoteInfo): void {
+  #receive(socket: Socket, host: string, message: Buffer, from: RemoteInfo): void {
     // Who names no port wants no answer (RFC 768), and the runtime throws where one is sent.
     if (from.port === 0 || this.#answer(socket, message, from) || this.#asked.size >= MAX_ASKED) return
     const id = ++this.#lastId
     // Of one that is too long the main thread needs no more to see that.
     const question = message.subarray(0, MAX_QUERY_BYTES + 1)
     this.#asked.set(id, { socket, from, message: Buffer.from(question) })
-    this.#post({ kind: 'datagram', id, message: Uint8Array.from(question), address: from.address })
+    this.#post({
+      kind: 'datagram',
+      id,
+      message: Uint8Array.from(question),
+      address: from.address,
+      port: from.port,
+      host,
+    })
   }
 
   #answer(socket: Socket, message: Buffer, from: RemoteInfo): boolean {

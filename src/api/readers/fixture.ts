@@ -11,12 +11,14 @@ import { emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import type { HttpsOptions } from '../http/port-tls.ts'
 import { open } from '../http/raw-client-fixture.ts'
 import { type HttpApiOptions, httpApi } from '../http-api.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { Readers } from './readers.ts'
 
 interface SharedServersOptions extends Partial<HttpApiOptions> {
   readonly staleMs?: () => number
   readonly tls?: HttpsOptions
   readonly directory?: string
+  readonly fileLimit?: number
   /** Another address that has the same HTTP port. */
   readonly secondHost?: string
 }
@@ -24,7 +26,7 @@ interface SharedServersOptions extends Partial<HttpApiOptions> {
 async function serveWithReaders(
   { dc1: { endpoints } }: TwoDatacenters,
   count: number,
-  { staleMs = () => 0, tls, secondHost, ...more }: SharedServersOptions = {},
+  { staleMs = () => 0, tls, secondHost, fileLimit = Number.POSITIVE_INFINITY, ...more }: SharedServersOptions = {},
 ) {
   const { directory = mkdtempSync(join(tmpdir(), 'hanse-test-')), ...api } = more
   const { handshakeTimeoutMs = 5_000 } = api
@@ -35,7 +37,17 @@ async function serveWithReaders(
   if (secondHost !== undefined) await http.listen({ host: secondHost, port })
   const { port: dnsPort } = await dns.listen({ host: '127.0.0.1', port: 0 })
   const contact = () => endpoints.contact()
-  const readers = new Readers({ ...base, http, dns, directory, contact, staleMs, handshakeTimeoutMs })
+  const readers = new Readers({
+    ...base,
+    log: api.log ?? base.log,
+    fileLimit,
+    http,
+    dns,
+    directory,
+    contact,
+    staleMs,
+    handshakeTimeoutMs,
+  })
   await readers.start(count)
   const close = async () => {
     await readers.close()
@@ -68,7 +80,7 @@ export function serversWithReaders() {
 export async function openAtReader(port: number, readers: Readers, request: string) {
   for (;;) {
     const connection = await open(port)
-    for (let times = 0; times < 3; times++) await connection.ask(request)
+    for (let times = 0; times <= ADMIT_AT; times++) await connection.ask(request)
     const before = readers.answers
     await connection.ask(request)
     if (readers.answers > before) return connection

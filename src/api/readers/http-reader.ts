@@ -4,48 +4,62 @@
  * Nothing of HTTP is read here. A request is known by its bytes; those of any other go to the main thread, whose limits and
  * timeouts hold for all connections. It tells when all that a connection has asked is answered: what comes next is a new request.
  */
-import { connect, createServer, type Server, type Socket } from 'node:net'
+import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
-import { type Clock, codeOf } from '#base'
+import { type Clock, youngCollector } from '#base'
 import { PendingConnections } from '#net'
 import { knownText } from '../http/known-requests.ts'
 import { renewTls } from '../http/port-tls.ts'
 import type { SharedAddress } from '../http/ports.ts'
-import { KEEP_ALIVE_TIMEOUT_MS, RawAnswers } from '../http/raw-answer.ts'
-import { MAX_AGE_MS, type Marks } from './marks.ts'
-import { type Address, introduction, type LentAnswer, type ReaderOptions, type ToReader } from './messages.ts'
+import { KEEP_ALIVE_TIMEOUT_MS, MAX_ONE_PIECE_BYTES, RawAnswers } from '../http/raw-answer.ts'
+import type { MainLink } from './main-link.ts'
+import { type Loan, MAX_AGE_MS, type Marks, Pins } from './marks.ts'
+import {
+  type Address,
+  HTTP_CACHE_BYTES,
+  introduction,
+  type LentAnswer,
+  type ReaderOptions,
+  type ToReader,
+} from './messages.ts'
 
-/** Answers kept here, and their bytes; the oldest goes first. */
-const MAX_ANSWERS = 16_384
-const MAX_ANSWER_BYTES = 64 * 1024 * 1024
+/** Approximate size of a cache entry without its strings. */
+const ENTRY_BYTES = 384
 /** After this time the main thread is asked anew, whose word on a token may have an end that nothing announces. */
 const MAX_LENT_MS = 60_000
-/** How soon the main thread is tried again when it has not taken those who came before, and for how many connections at most. */
-const RETRY_MS = 100
-const MAX_WAITING = 16_384
+/** Bytes of forwarded requests after which their buffers are collected. */
+const COLLECT_AFTER_BYTES = 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
-interface KeptAnswer extends LentAnswer {
+interface KeptAnswer extends Pick<LentAnswer, 'loan' | 'head'> {
+  /** A view of shared memory, valid only while the loan holds or is pinned. */
   readonly body: Buffer
   readonly untilMs: number
 }
+
+const bytesOf = (request: string, { head }: KeptAnswer): number =>
+  ENTRY_BYTES + request.length + head[0].length + (head[1]?.length ?? 0)
 
 export class HttpReader {
   readonly #options: ReaderOptions
   readonly #clock: Clock
   readonly #marks: Marks
+  readonly #pins: Pins
+  readonly #link: MainLink
   readonly #raw: RawAnswers
   readonly #answers = new Map<string, KeptAnswer>()
   #bytes = 0
+  #maxBytes = HTTP_CACHE_BYTES
   readonly #connections = new Map<number, ClientConnection>()
   #lastConnection = 0
-  /** Connections that have to try the main thread again. */
-  #waiting = 0
   readonly #secure: TlsServer[] = []
+  readonly #onForwarded = youngCollector(COLLECT_AFTER_BYTES)
 
-  constructor(options: ReaderOptions, marks: Marks, clock: Clock) {
+  constructor(options: ReaderOptions, marks: Marks, link: MainLink, clock: Clock) {
     this.#options = options
     this.#marks = marks
+    this.#pins = new Pins(options.pins)
+    this.#link = link
     this.#clock = clock
     this.#raw = new RawAnswers(clock)
   }
@@ -75,6 +89,12 @@ export class HttpReader {
     if (tls !== undefined) for (const server of this.#secure) renewTls(server, tls)
   }
 
+  /** Limits the cache; with 0 every request goes to the main thread. */
+  limit(maxBytes: number): void {
+    this.#maxBytes = maxBytes
+    this.#bound()
+  }
+
   /** Resolves once all connections are closed, which the main thread has done at its end. */
   async finish(): Promise<void> {
     await Promise.all([...this.#connections.values()].map(({ closed }) => closed))
@@ -90,78 +110,75 @@ export class HttpReader {
   answer(request: string, socket: Socket): boolean {
     const known = this.#answers.get(request)
     if (known === undefined) return false
-    if (!this.#marks.holds(known.loan) || this.#clock.nowMs() > known.untilMs) {
+    const ageMs = this.#marks.ageMs(this.#clock)
+    if (ageMs > MAX_AGE_MS) return false
+    const { loan } = known
+    this.#pins.pin(loan)
+    if (!this.#marks.holds(loan) || this.#clock.nowMs() > known.untilMs) {
+      this.#pins.unpin(loan)
       this.#drop(request, known)
       return false
     }
-    const ageMs = this.#marks.ageMs(this.#clock)
-    if (ageMs > MAX_AGE_MS) return false
     const [before, after] = known.head
     this.#raw.write(socket, after === undefined ? before : `${before}${Math.round(ageMs)}${after}`, known.body)
-    this.#marks.used(known.loan)
+    this.#marks.used(loan)
+    // A small body was copied; a large one is referenced until the kernel has it.
+    if (known.body.length <= MAX_ONE_PIECE_BYTES || socket.writableLength === 0) this.#pins.unpin(loan)
+    else this.#unpinWhenSent(loan, socket)
     return true
+  }
+
+  /** Node calls back in the order of writes, also when the socket fails. */
+  #unpinWhenSent(loan: Loan, socket: Socket): void {
+    socket.write('', () => this.#pins.unpin(loan))
   }
 
   #accept(socket: Socket, port: number): void {
     socket.on('error', () => {})
     const id = ++this.#lastConnection
     const server = { host: socket.localAddress ?? '', port }
-    this.#passOn(socket, id, introduction(this.#options.id, id, server, clientOf(socket)))
-  }
-
-  #passOn(socket: Socket, id: number, introduction: string): void {
-    const main = connect(this.#options.socket)
-    const onRefused = (error: Error) => {
-      if (codeOf(error) !== 'EAGAIN' || socket.destroyed || this.#waiting >= MAX_WAITING) {
-        socket.destroy()
-        return
-      }
-      this.#waiting++
-      this.#clock.after(RETRY_MS, () => {
-        this.#waiting--
-        this.#passOn(socket, id, introduction)
+    const line = introduction(this.#options.id, id, server, clientOf(socket))
+    this.#link.open(socket, line, (main) => {
+      const connection = new ClientConnection(this, socket, main, {
+        sent: Buffer.byteLength(line),
+        unreadTimeoutMs: this.#options.unreadTimeoutMs,
+        onForwarded: this.#onForwarded,
       })
-    }
-    main.once('error', onRefused)
-    main.once('connect', () => {
-      // From now on what came from there before is given to the client first.
-      main.off('error', onRefused).on('error', () => {})
-      this.#join(socket, main, id, introduction)
+      this.#connections.set(id, connection)
+      socket.once('close', () => this.#connections.delete(id))
+      return (text) => connection.receive(text)
     })
   }
 
-  #join(socket: Socket, main: Socket, id: number, introduction: string): void {
-    if (socket.destroyed) {
-      main.destroy()
-      return
-    }
-    const { unreadTimeoutMs } = this.#options
-    this.#connections.set(id, new ClientConnection(this, socket, main, { introduction, unreadTimeoutMs }))
-    socket.once('close', () => this.#connections.delete(id))
-  }
-
-  #keep(request: string, { loan, head, body }: LentAnswer): void {
+  #keep(request: string, { loan, head, offset, length }: LentAnswer): void {
     const before = this.#answers.get(request)
     if (before !== undefined) this.#drop(request, before)
-    const answer = { loan, head, body: Buffer.from(body.buffer), untilMs: this.#clock.nowMs() + MAX_LENT_MS }
+    const body = Buffer.from(this.#options.bodies, offset, length)
+    const answer = { loan, head, body, untilMs: this.#clock.nowMs() + MAX_LENT_MS }
     this.#answers.set(request, answer)
-    this.#bytes += request.length + body.length
-    while (this.#answers.size > MAX_ANSWERS || this.#bytes > MAX_ANSWER_BYTES) {
+    this.#bytes += bytesOf(request, answer)
+    this.#bound()
+  }
+
+  /** Evicts the oldest entries. */
+  #bound(): void {
+    while (this.#bytes > this.#maxBytes) {
       const [oldest] = this.#answers
       if (oldest === undefined) return
       this.#drop(...oldest)
     }
   }
 
-  #drop(request: string, { body }: KeptAnswer): void {
+  #drop(request: string, answer: KeptAnswer): void {
     this.#answers.delete(request)
-    this.#bytes -= request.length + body.length
+    this.#bytes -= bytesOf(request, answer)
   }
 }
 
 interface ConnectionOptions {
-  /** What the main thread is told first. */
-  readonly introduction: string
+  /** Bytes that were already written to the main thread. */
+  readonly sent: number
+  readonly onForwarded: (bytes: number) => void
   /** How long the client may leave an answer unread. */
   readonly unreadTimeoutMs: number
 }
@@ -171,19 +188,26 @@ class ClientConnection {
   readonly #socket: Socket
   readonly #main: Socket
   readonly #unreadTimeoutMs: number
+  readonly #onForwarded: (bytes: number) => void
   /** Bytes passed on in each direction. */
-  #sent = 0
+  #sent: number
   #received = 0
   /** What the main thread had read and written when all was answered. It has to see a first request: limits are asked then. */
   #settled: { readonly read: number; readonly written: number }
   /** All that was asked since, where that came at once. */
   #asked = ''
 
-  constructor(reader: HttpReader, socket: Socket, main: Socket, { introduction, unreadTimeoutMs }: ConnectionOptions) {
+  constructor(
+    reader: HttpReader,
+    socket: Socket,
+    main: Socket,
+    { sent, unreadTimeoutMs, onForwarded }: ConnectionOptions,
+  ) {
     this.#socket = socket
     this.#main = main
     this.#unreadTimeoutMs = unreadTimeoutMs
-    this.#pass(Buffer.from(introduction))
+    this.#onForwarded = onForwarded
+    this.#sent = sent
     this.#settled = { read: this.#sent, written: -1 }
     socket.on('data', (chunk) => {
       const request = this.#isAtStart ? knownText(chunk) : ''
@@ -193,12 +217,6 @@ class ClientConnection {
       }
       this.#asked = request
       this.#pass(chunk)
-      this.#setTimeout()
-    })
-    this.#main.on('data', (chunk) => {
-      this.#received += chunk.length
-      if (socket.write(chunk)) return
-      this.#main.pause()
       this.#setTimeout()
     })
     socket.on('drain', () => {
@@ -215,6 +233,14 @@ class ClientConnection {
       socket.destroySoon()
     })
     socket.on('timeout', () => socket.destroy())
+  }
+
+  /** Passes on what the main thread has written. */
+  receive(text: string): void {
+    this.#received += text.length
+    if (this.#socket.write(text, 'latin1')) return
+    this.#main.pause()
+    this.#setTimeout()
   }
 
   get closed(): Promise<void> {
@@ -249,6 +275,7 @@ class ClientConnection {
 
   #pass(chunk: Buffer): void {
     this.#sent += chunk.length
+    this.#onForwarded(chunk.length)
     if (!this.#main.write(chunk)) this.#socket.pause()
   }
 }

@@ -65,3 +65,31 @@ export class Marks {
     return Atomics.exchange(this.#uses, slot, 0)
   }
 }
+
+/**
+ * The bodies that one reader is sending, by slot. The main thread does not reuse their memory.
+ *
+ * The reader pins and then checks the mark; the main thread changes the mark and then checks the pins. So one of them always sees the
+ * other. Each reader has its own pins, which disappear with it if it dies.
+ */
+export class Pins {
+  readonly buffer: SharedArrayBuffer
+  readonly #counts: Int32Array
+
+  constructor(buffer = new SharedArrayBuffer(4 * MAX_LOANS)) {
+    this.buffer = buffer
+    this.#counts = new Int32Array(buffer)
+  }
+
+  pin({ slot }: Loan): void {
+    Atomics.add(this.#counts, slot, 1)
+  }
+
+  unpin({ slot }: Loan): void {
+    Atomics.sub(this.#counts, slot, 1)
+  }
+
+  has({ slot }: Loan): boolean {
+    return Atomics.load(this.#counts, slot) > 0
+  }
+}

@@ -8,8 +8,10 @@ export interface ReaderOptions {
   /** By which the main thread knows it. */
   readonly id: number
   /** The socket of the main thread that takes what a reader does not know. */
-  readonly socket: string
+  readonly socket: MainSocket
   readonly marks: SharedArrayBuffer
+  readonly pins: SharedArrayBuffer
+  readonly bodies: SharedArrayBuffer
   /** How long a client may leave an answer unread. */
   readonly unreadTimeoutMs: number
   /** How long a TLS handshake may take. */
@@ -17,6 +19,16 @@ export interface ReaderOptions {
   readonly http: readonly SharedAddress[]
   readonly dns: readonly Address[]
 }
+
+export interface MainSocket {
+  readonly path: string
+  /** The first bytes that the main thread writes to each connection; new for each socket. */
+  readonly secret: string
+}
+
+/** Memory for the cache entries of all readers together, which each gets an equal share of. HTTP bodies are stored apart. */
+export const HTTP_CACHE_BYTES = 16 * 1024 * 1024
+export const DNS_CACHE_BYTES = 8 * 1024 * 1024
 
 export interface Address {
   readonly host: string
@@ -28,7 +40,9 @@ export interface LentAnswer {
   readonly loan: Loan
   /** The status line and headers but the last ones, in two parts where the age of the data stands between them. */
   readonly head: readonly [string] | readonly [string, string]
-  readonly body: Uint8Array
+  /** Where the body is in shared memory, while the loan holds. */
+  readonly offset: number
+  readonly length: number
 }
 
 /** An answer of DNS that readers may give, for a question but its ID. */
@@ -58,6 +72,12 @@ export type ToReader =
     }
   /** The certificates of HTTPS are others now. */
   | { readonly kind: 'tls'; readonly http: readonly SharedAddress[] }
+  /** The number of readers that share the memory for caches. */
+  | { readonly kind: 'share'; readonly readers: number }
+  /** The main thread has recreated its socket. */
+  | { readonly kind: 'socket'; readonly socket: MainSocket }
+  /** Closes its ports, forwards all requests, and reports `drained` when its last connection has closed. */
+  | { readonly kind: 'drain' }
   /** Takes no connection any more. */
   | { readonly kind: 'close' }
   /** Gives clients what the main thread wrote before it closed their connections. */
@@ -66,7 +86,21 @@ export type ToReader =
 export type FromReader =
   | { readonly kind: 'listening' }
   | { readonly kind: 'failed'; readonly reason: string }
-  | { readonly kind: 'datagram'; readonly id: number; readonly message: Uint8Array; readonly address: string }
+  | {
+      readonly kind: 'datagram'
+      readonly id: number
+      readonly message: Uint8Array
+      /** The client's address and port. */
+      readonly address: string
+      readonly port: number
+      /** The local address of the socket that received it. */
+      readonly host: string
+    }
+  /** Connecting to the main thread's socket with this secret has failed. */
+  | { readonly kind: 'unreachable'; readonly code: string; readonly secret: string }
+  /** A client got status 503 because its connection could not be passed on. */
+  | { readonly kind: 'rejected'; readonly code: string }
+  | { readonly kind: 'drained' }
   /** It has taken what it was told last of `tls`, `close` or `finish`. */
   | { readonly kind: 'done' }
 

@@ -1,46 +1,88 @@
 /**
  * A reader: a thread that shares the ports of HTTP and DNS with the main one, and gives the answers that it was lent.
  */
-import { once } from 'node:events'
+import { type EventEmitter, once } from 'node:events'
 import type { Server } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
-import { messageOf, outliveFailures, systemClock } from '#base'
+import { messageOf, outliveFailures, ownHeap, systemClock } from '#base'
 import { DnsReader } from './dns-reader.ts'
 import { HttpReader } from './http-reader.ts'
+import { MainLink } from './main-link.ts'
 import { Marks } from './marks.ts'
-import type { FromReader, ReaderOptions, ToReader } from './messages.ts'
+import { DNS_CACHE_BYTES, type FromReader, HTTP_CACHE_BYTES, type ReaderOptions, type ToReader } from './messages.ts'
 
 /** Most connections that wait to be taken, as when thousands of clients come back at once. */
 const BACKLOG = 1024
+/** Most turns of the event loop that a draining reader waits for a port's queue to be empty. */
+const MAX_QUIET_TURNS = 4 * BACKLOG
+
+/** A TCP server or a UDP socket. */
+type Port = EventEmitter & { close(): unknown }
 
 async function run(options: ReaderOptions, post: (message: FromReader) => void): Promise<(message: ToReader) => void> {
   const marks = new Marks(options.marks)
-  const http = new HttpReader(options, marks, systemClock)
+  const link = new MainLink(options.socket, systemClock, post)
+  const http = new HttpReader(options, marks, link, systemClock)
   const dns = new DnsReader(marks, systemClock, post)
-  const open: { readonly close: () => unknown }[] = []
+  const open = new Set<Port>()
   for (const address of options.http) {
     const { host, port } = address
     const server: Server = http.server(address)
     server.listen({ host, port, backlog: BACKLOG, reusePort: true })
     await once(server, 'listening')
-    open.push(server)
+    open.add(server)
   }
   for (const { host, port } of options.dns) {
     const socket = dns.socket(host)
     socket.bind(port, host)
     await once(socket, 'listening')
     socket.on('error', () => {})
-    open.push(socket)
+    open.add(socket)
+  }
+  // A server emits this after its last connection has closed.
+  const closed = [...open].map((port) => new Promise((resolve) => port.once('close', resolve)))
+  // Starting leaves 3 MiB of garbage, which a thread with so small a heap would keep for good.
+  ownHeap()?.collect()
+  const share = (part: number) => {
+    http.limit(HTTP_CACHE_BYTES * part)
+    dns.limit(DNS_CACHE_BYTES * part)
+  }
+  const close = (port: Port) => {
+    if (open.delete(port)) port.close()
+  }
+  const drain = async () => {
+    share(0)
+    for (const port of open) void whenQuiet(port).then(() => close(port))
+    await Promise.all(closed)
+    post({ kind: 'drained' })
   }
   return (message) => {
     if (message.kind === 'answered') http.answered(message)
     else if (message.kind === 'datagram') dns.answered(message)
+    else if (message.kind === 'share') share(1 / message.readers)
+    else if (message.kind === 'socket') link.socket = message.socket
+    else if (message.kind === 'drain') void drain()
     else if (message.kind === 'finish') void http.finish().then(() => post({ kind: 'done' }))
     else {
       if (message.kind === 'tls') http.renewTls(message.http)
-      else for (const each of open) each.close()
+      else for (const port of open) close(port)
       post({ kind: 'done' })
     }
+  }
+}
+
+/** Resolves right after a poll that found the port's queue empty. Linux discards the queue of a socket that is closed. */
+async function whenQuiet(port: Port): Promise<void> {
+  let isQuiet = false
+  const onArrival = () => {
+    isQuiet = false
+  }
+  port.on('connection', onArrival).on('message', onArrival)
+  await nextTurn()
+  for (let turns = 0; !isQuiet && turns < MAX_QUIET_TURNS; turns++) {
+    isQuiet = true
+    await nextTurn()
   }
 }
 

@@ -11,6 +11,7 @@ import { Worker } from 'node:worker_threads'
 import { seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { askInPieces, get, open, put } from '../http/raw-client-fixture.ts'
+import { ADMIT_AT } from '../repeat-filter.ts'
 import { DnsReader } from './dns-reader.ts'
 import { openAtReader, serversWithReaders } from './fixture.ts'
 import { Marks } from './marks.ts'
@@ -57,7 +58,7 @@ test('the end of a request that comes in pieces is no request that others may se
   const cut = request.indexOf('Go-http')
   const { socket, ask, next } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
   await ask(put('/v1/kv/half', secret))
-  for (let times = 0; times < 2; times++) await ask(request)
+  for (let times = 0; times <= ADMIT_AT; times++) await ask(request)
   await ask(put('/v1/kv/half', `${secret}!`))
   for (const piece of [request.slice(0, cut), request.slice(cut)]) {
     socket.write(piece)
@@ -74,7 +75,7 @@ test('who does not read is closed by any thread, be the answer large or be there
   const { port, readers } = await serve(1, { limits: { unreadTimeoutMs: 200 } })
   const { socket, ask } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
   for (let at = 0; at < 16; at++) await ask(put(`/v1/kv/long/${at}`, 'x'.repeat(500_000)))
-  for (let times = 0; times < 3; times++) await ask(get('/v1/kv/long/0?raw'))
+  for (let times = 0; times <= ADMIT_AT; times++) await ask(get('/v1/kv/long/0?raw'))
   socket.destroy()
   for (const requests of [[get('/v1/kv/long/?recurse')], Array(30).fill(get('/v1/kv/long/0?raw'))]) {
     const deaf = Array.from({ length: 8 }, () => connect(port, '127.0.0.1'))
@@ -148,7 +149,8 @@ test('a reader that cannot listen says so, and what it has opened is closed', as
   const at = (of: number) => ({ host: '127.0.0.1', port: of, tls: undefined })
   const reader = new Reader(
     {
-      socket: '',
+      socket: { path: '', secret: '' },
+      bodies: new SharedArrayBuffer(0),
       id: 0,
       marks: new Marks().buffer,
       unreadTimeoutMs: 1,

@@ -2,26 +2,34 @@
  * The main thread's end of readers: it starts them, takes the connections that they pass on, and lends them answers.
  */
 import { createServer, type Server, type Socket } from 'node:net'
-import { type Clock, type Logger, messageOf, type Timer } from '#base'
+import { type Clock, type Logger, messageOf, systemRandom, type Timer } from '#base'
 import type { Contact } from '#endpoints'
+import { limitedLogger } from '#net'
 import type { DnsServer } from '../dns/server.ts'
 import type { HttpServer, LendableAnswer } from '../http/server.ts'
 import { Loans } from './loans.ts'
 import { Marks } from './marks.ts'
-import type { LentAnswer, ReaderOptions, ToReader } from './messages.ts'
+import type { LentAnswer, MainSocket, ToReader } from './messages.ts'
 import { listenPrivately, type PrivateSocket } from './private-socket.ts'
-import { type AskedDatagram, Reader } from './reader.ts'
+import { type AskedDatagram, Reader, type ReaderEvent } from './reader.ts'
 
 /** How often readers are told how old the data is, and what they have answered is counted. */
 const TELL_EVERY_MS = 250
-/** What an answer of DNS counts as in the memory for loans. */
-const MAX_DATAGRAM_BYTES = 4096
 /** A longer answer would take the place of too many others. */
 const MAX_LENT_BODY_BYTES = 8 * 1024 * 1024
 /** How soon a reader that has died is replaced. */
 const REPLACE_MS = 1_000
 /** How long clients have to take their last answers when the server ends. */
 const FINISH_MS = 500
+/** How long no reader is started after readers have failed. */
+const PAUSE_MS = 300_000
+/** The client's socket and both ends of the one between the threads. */
+const FILES_PER_CONNECTION = 3
+/** Readers stop when their connections take this share of the limit of open files. At the limit libuv closes new ones silently. */
+const FILE_SHARE = 0.5
+const SECRET_BYTES = 16
+/** Errors of connect() which mean that the socket's file is gone or is not ours. */
+const SOCKET_GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ENOTSOCK', 'ECONNREFUSED', 'EACCES'])
 const AGE_HEADER = '\r\nX-Consul-Lastcontact: '
 
 export interface ReadersOptions {
@@ -33,73 +41,88 @@ export interface ReadersOptions {
   readonly directory: string
   /** `limits.https_handshake_timeout`. */
   readonly handshakeTimeoutMs: number
+  /** The process's limit of open files. */
+  readonly fileLimit?: number
   /** Whether a leader is known. */
   readonly contact: () => Pick<Contact, 'knownLeader'>
   /** How old the data is at this moment: 0 only where nobody else changes it, as else it grows older while this thread is busy. */
   readonly staleMs: () => number
 }
 
+type OpenSocket = MainSocket & PrivateSocket & { readonly server: Server }
+
 /** Starts and ends readers, and gives them what they answer with. */
 export class Readers {
   readonly #options: ReadersOptions
   readonly #marks = new Marks()
-  readonly #loans = new Loans(this.#marks)
-  readonly #server: Server
-  #socket: PrivateSocket | undefined
+  /** Exists only while there are threads, so that its shared memory is freed with them. */
+  #loans: Loans | undefined
+  #earlierUses = 0
+  #socket: OpenSocket | undefined
+  #listening: Promise<void> | undefined
   readonly #readers = new Map<number, Reader>()
   #lastReader = 0
-  /** Bodies of what is lent, in memory that all readers share: a copy for each answer, or each reader, could take gigabytes. */
-  readonly #bodies = new WeakMap<object, Uint8Array>()
-  /**
-   * The same by their bytes, which requests that differ in their headers have in common: a reader's collector does not count shared
-   * memory, so copies would pile up there. Held weakly, because the value of a key outlives its answers.
-   */
-  readonly #copies = new WeakMap<Buffer, WeakRef<Uint8Array>>()
+  #connections = 0
   #telling: Timer | undefined
+  /** Counts calls of `start()` and `stop()`, which supersede pending replacements. */
+  #scalings = 0
+  #pausedUntilMs = Number.NEGATIVE_INFINITY
   #isClosing = false
 
   constructor(options: ReadersOptions) {
-    this.#options = options
-    this.#server = createServer({ allowHalfOpen: true }, (socket) => this.#introduce(socket))
+    const { http, log, clock } = options
+    this.#options = { ...options, log: limitedLogger(log, clock) }
+    http.onTlsRenewed(() => this.#tell({ kind: 'tls', http: http.sharedPorts }))
   }
 
+  /** Readers that accept connections. */
   get count(): number {
+    return this.#active.length
+  }
+
+  /** Readers including those that are draining. */
+  get threads(): number {
     return this.#readers.size
+  }
+
+  /** Resident memory of the bodies that readers share. */
+  get sharedBytes(): number {
+    return this.#loans?.bodies.touchedBytes ?? 0
   }
 
   /** How many answers they have given. */
   get answers(): number {
-    this.#loans.countUses()
-    return this.#loans.uses
+    this.#loans?.countUses()
+    return this.#earlierUses + (this.#loans?.uses ?? 0)
   }
 
-  /** Starts readers. Where they cannot start, the log says so: the others, and the main thread, answer all the same. */
+  get #active(): Reader[] {
+    return [...this.#readers.values()].filter(({ isDraining }) => !isDraining)
+  }
+
+  /** Starts `count` more readers. Where they cannot start, the log says so: the others, and the main thread, answer all the same. */
   async start(count: number): Promise<void> {
-    const { clock, log, http, directory } = this.#options
-    try {
-      this.#socket = await listenPrivately(this.#server, directory)
-    } catch (thrown) {
-      log.warn('threads for reads cannot start', { error: messageOf(thrown) })
-      return
+    this.#scalings++
+    const before = this.count
+    await this.#add(count)
+    if (this.count > before) this.#options.http.spread((this.count - before) / (this.count + 1))
+  }
+
+  /**
+   * Stops all readers without failing a request. Each of their connections closes after its next response, which announces that, or
+   * at the usual idle timeout. A thread ends after its last connection.
+   */
+  stop(): void {
+    this.#scalings++
+    for (const reader of this.#active) {
+      reader.drain()
+      for (const socket of reader.connections) this.#options.http.closeAfterResponse(socket)
     }
-    this.#server.on('error', (error) => log.warn('a thread for reads was not heard', { error: messageOf(error) }))
-    if (this.#isClosing) {
-      this.#leave()
-      return
-    }
-    http.onTlsRenewed(() => this.#tell({ kind: 'tls', http: http.sharedPorts }))
-    this.#tellAge()
-    this.#telling = clock.every(TELL_EVERY_MS, () => {
-      this.#tellAge()
-      this.#loans.countUses()
-    })
-    await Promise.all(Array.from({ length: count }, () => this.#startReader(this.#socket?.path ?? '')))
-    if (this.count > 0) http.spread(this.count / (this.count + 1))
   }
 
   /** Ends all loans, because what somebody without a token may see has changed. */
   endLoans(): void {
-    this.#loans.endAll()
+    this.#loans?.endAll()
   }
 
   /** Has readers take no connection and answer nothing any more. What is open goes on until the HTTP server closes it. */
@@ -108,11 +131,77 @@ export class Readers {
     this.#telling?.cancel()
     this.#marks.setAge(Number.POSITIVE_INFINITY, this.#options.clock)
     await this.#tell({ kind: 'close' })
+    await this.#listening
     this.#leave()
   }
 
+  async #add(count: number): Promise<void> {
+    if (this.#isClosing || this.#options.clock.nowMs() < this.#pausedUntilMs) return
+    if (this.#socket === undefined) await this.#listen()
+    const socket = this.#socket
+    if (socket === undefined || this.#isClosing) return
+    const loans = this.#loans ?? this.#beginLoans()
+    const started = Array.from({ length: count }, () => this.#startReader(socket, loans))
+    const active = this.#active
+    for (const reader of active) reader.post({ kind: 'share', readers: active.length })
+    await Promise.all(started)
+  }
+
+  #beginLoans(): Loans {
+    const loans = new Loans(this.#marks, (loan) => [...this.#readers.values()].some(({ pins }) => pins.has(loan)))
+    this.#loans = loans
+    this.#tellAge()
+    this.#telling = this.#options.clock.every(TELL_EVERY_MS, () => {
+      this.#tellAge()
+      loans.countUses()
+      loans.reclaim()
+    })
+    return loans
+  }
+
+  #ended(id: number): void {
+    this.#readers.delete(id)
+    if (this.#readers.size > 0) return
+    this.#telling?.cancel()
+    this.#loans?.endAll()
+    this.#earlierUses = this.answers
+    this.#loans = undefined
+    this.#leave()
+  }
+
+  /** Opens the socket for readers, in place of the current one. Connections that were passed on stay open. */
+  #listen(): Promise<void> {
+    this.#listening ??= this.#openSocket().finally(() => {
+      this.#listening = undefined
+    })
+    return this.#listening
+  }
+
+  async #openSocket(): Promise<void> {
+    const { log, directory } = this.#options
+    this.#leave()
+    const secret = Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('hex')
+    const server = createServer({ allowHalfOpen: true }, (socket) => this.#introduce(socket, secret))
+    try {
+      const file = await listenPrivately(server, directory)
+      this.#socket = { ...file, secret, server }
+      server.on('error', (error) => log.warn('a thread for reads was not heard', { error: messageOf(error) }))
+      for (const reader of this.#readers.values()) reader.post({ kind: 'socket', socket: { path: file.path, secret } })
+    } catch (thrown) {
+      this.#giveUp('cannot create the socket for reader threads', messageOf(thrown))
+    }
+  }
+
+  /** Without readers the main thread accepts all connections, with one file descriptor each instead of three. */
+  #giveUp(problem: string, error: string): void {
+    const { log, clock } = this.#options
+    log.warn(`${problem}; the main thread serves all requests`, { error })
+    this.#pausedUntilMs = clock.nowMs() + PAUSE_MS
+    this.stop()
+  }
+
   #leave(): void {
-    if (this.#server.listening) this.#server.close()
+    this.#socket?.server.close()
     this.#socket?.remove()
     this.#socket = undefined
   }
@@ -138,42 +227,63 @@ export class Readers {
     this.#marks.setAge(contact().knownLeader && http.isPlain ? staleMs() : Number.POSITIVE_INFINITY, clock)
   }
 
-  async #startReader(socket: string): Promise<void> {
+  async #startReader({ path, secret }: MainSocket, loans: Loans): Promise<void> {
     const { clock, log } = this.#options
-    if (this.#isClosing) return
     try {
       const id = ++this.#lastReader
-      const reader = this.#makeReader(id, socket)
+      const reader = this.#makeReader(id, { path, secret }, loans)
       this.#readers.set(id, reader)
-      void reader.ended.then(() => this.#readers.delete(id))
+      void reader.ended.then(() => this.#ended(id))
       await reader.started.catch(async (thrown) => {
         await reader.end()
         throw thrown
       })
-      void reader.ended.then(() => clock.after(REPLACE_MS, () => this.#startReader(socket)))
+      void reader.ended.then(() => reader.isDraining || this.#replace())
     } catch (thrown) {
       log.warn('a thread for reads did not start', { error: messageOf(thrown) })
+      this.#pausedUntilMs = clock.nowMs() + PAUSE_MS
     }
   }
 
-  #makeReader(id: number, socket: string): Reader {
+  #replace(): void {
+    const scalings = this.#scalings
+    this.#options.clock.after(REPLACE_MS, () => scalings === this.#scalings && this.#add(1))
+  }
+
+  #makeReader(id: number, socket: MainSocket, loans: Loans): Reader {
     const { http, dns, log, handshakeTimeoutMs } = this.#options
-    const options: ReaderOptions = {
+    const options = {
       id,
       socket,
       marks: this.#marks.buffer,
+      bodies: loans.bodies.buffer,
       unreadTimeoutMs: http.limits.unreadTimeoutMs,
       // Without a time of its own a handshake has that of the first request, as in this thread.
       handshakeTimeoutMs: handshakeTimeoutMs || http.limits.headersTimeoutMs,
       http: http.sharedPorts,
       dns: dns.sharedPorts,
     }
-    const reader: Reader = new Reader(options, log, (asked) => void this.#answerDatagram(reader, asked))
+    const reader: Reader = new Reader(options, log, (event) => this.#handle(reader, event))
     return reader
   }
 
+  #handle(reader: Reader, event: ReaderEvent): void {
+    const { log } = this.#options
+    if (event.kind === 'datagram') void this.#answerDatagram(reader, event)
+    else if (event.kind === 'rejected') {
+      log.warn('a reader thread rejected a connection with status 503', { error: event.code })
+    } else if (this.#isClosing || event.secret !== this.#socket?.secret) return
+    else if (SOCKET_GONE.has(event.code)) {
+      log.warn('the socket for reader threads is gone; creating it again', {
+        path: this.#socket.path,
+        error: event.code,
+      })
+      void this.#listen()
+    } else this.#giveUp('a reader thread cannot pass a connection on', event.code)
+  }
+
   /** Takes a connection that a reader passes on, once its first line has said whose it is. */
-  #introduce(socket: Socket): void {
+  #introduce(socket: Socket, secret: string): void {
     const onEnd = () => socket.destroy()
     socket.on('error', () => {})
     socket.once('end', onEnd)
@@ -188,7 +298,7 @@ export class Readers {
         return
       }
       socket.pause()
-      if (end + 1 < chunk.length) socket.unshift(chunk.subarray(end + 1))
+      socket.write(secret)
       Object.defineProperties(socket, {
         remoteAddress: { value: clientHost.join(' ') || undefined },
         remotePort: { value: Number(clientPort) },
@@ -197,30 +307,37 @@ export class Readers {
         localPort: { value: Number(port) },
       })
       this.#options.http.take(socket, Number(port), (answer) => {
-        const { bytesRead, readableLength, bytesWritten: written } = socket
-        const lent = answer && this.#lend(answer)
-        const read = bytesRead - readableLength
+        const lent = answer && !reader.isDraining ? this.#lend(answer) : undefined
+        const read = socket.bytesRead - socket.readableLength
+        const written = socket.bytesWritten - secret.length
         reader.post({ kind: 'answered', connection: Number(connection), read, written, lent })
       })
+      this.#track(socket, reader)
       socket.resume()
     })
   }
 
-  #lend({ answer, head, body, onOutdated, used }: LendableAnswer): LentAnswer | undefined {
-    if (body.length > MAX_LENT_BODY_BYTES) return undefined
-    const loan = this.#loans.lend({ answer, bytes: head.length + body.length, onOutdated, used })
-    const shared = this.#bodies.get(answer) ?? this.#copyOf(body)
-    this.#bodies.set(answer, shared)
-    return { loan, head: inParts(head), body: shared }
+  #track(socket: Socket, reader: Reader): void {
+    const { http, fileLimit = Number.POSITIVE_INFINITY } = this.#options
+    reader.connections.add(socket)
+    this.#connections++
+    socket.once('close', () => {
+      reader.connections.delete(socket)
+      this.#connections--
+    })
+    if (reader.isDraining) http.closeAfterResponse(socket)
+    else if (this.#connections * FILES_PER_CONNECTION > fileLimit * FILE_SHARE) {
+      this.#giveUp(
+        'reader threads use too many file descriptors',
+        `half of the limit of ${fileLimit} open files is reached`,
+      )
+    }
   }
 
-  #copyOf(body: Buffer): Uint8Array {
-    const known = this.#copies.get(body)?.deref()
-    if (known !== undefined) return known
-    const copy = new Uint8Array(new SharedArrayBuffer(body.length))
-    copy.set(body)
-    this.#copies.set(body, new WeakRef(copy))
-    return copy
+  #lend({ answer, head, body, onOutdated, used }: LendableAnswer): LentAnswer | undefined {
+    if (body.length > MAX_LENT_BODY_BYTES) return undefined
+    const stored = this.#loans?.lend({ answer, body, onOutdated, used })
+    return stored && { loan: stored.loan, head: inParts(head), offset: stored.offset, length: body.length }
   }
 
   async #answerDatagram(reader: Reader, asked: AskedDatagram): Promise<void> {
@@ -228,16 +345,16 @@ export class Readers {
     const message = Buffer.from(asked.message.buffer)
     const found = dns.respond(message, 'udp', asked.address)
     const answer = found instanceof Promise ? await found.catch(() => undefined) : found
-    const lendable = answer === undefined || found instanceof Promise ? undefined : dns.lend(message)
-    const lent = lendable && {
-      loan: this.#loans.lend({
-        answer: lendable.entry,
-        bytes: MAX_DATAGRAM_BYTES,
-        onOutdated: lendable.onOutdated,
-        used: (times) => dns.answeredElsewhere(times),
-      }),
-      isBalanced: lendable.isBalanced,
+    if (reader.isDraining) {
+      // The reader's socket may be closed by now.
+      if (answer !== undefined) dns.send(answer, asked)
+      reader.post({ kind: 'datagram', id: asked.id, answer: undefined, lent: undefined })
+      return
     }
+    const lendable = answer === undefined || found instanceof Promise ? undefined : dns.lend(message)
+    const used = (times: number) => dns.answeredElsewhere(times)
+    const stored = lendable && this.#loans?.lend({ answer: lendable.entry, onOutdated: lendable.onOutdated, used })
+    const lent = stored && { loan: stored.loan, isBalanced: lendable.isBalanced }
     reader.post({ kind: 'datagram', id: asked.id, answer: answer && Uint8Array.from(answer), lent })
   }
 }

@@ -1,0 +1,107 @@
+/**
+ * Connects a reader to the main thread, once for each client connection.
+ *
+ * The main thread acknowledges each connection before the reader forwards a byte of the client, so a failed attempt can be repeated. The
+ * acknowledgement is needed because libuv accepts and closes connections silently when the process is out of file descriptors. It is a
+ * secret because another user could recreate a socket that was removed from the temporary directory.
+ */
+import { connect, type Socket } from 'node:net'
+import { type Clock, codeOf } from '#base'
+import type { FromReader, MainSocket } from './messages.ts'
+
+const RETRY_MS = 100
+/** Most client connections that wait for another attempt. */
+const MAX_WAITING = 16_384
+/** How long attempts may fail, unless the main thread is merely busy. */
+export const GIVE_UP_MS = 5_000
+const READ_BYTES = 64 * 1024
+const UNAVAILABLE_TEXT = 'the server cannot accept the connection now; try again\n'
+const UNAVAILABLE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${UNAVAILABLE_TEXT.length}\r\n\r\n${UNAVAILABLE_TEXT}`
+/** How long a rejected client has to read that response. */
+const LINGER_MS = 1_000
+
+/** Takes an acknowledged connection. @returns the receiver of all that the main thread writes to it, as latin1 text */
+export type OnLinked = (main: Socket) => (text: string) => void
+
+interface Attempt {
+  readonly client: Socket
+  readonly introduction: string
+  readonly onLinked: OnLinked
+  failingSinceMs?: number | undefined
+}
+
+export class MainLink {
+  readonly #clock: Clock
+  readonly #post: (message: FromReader) => void
+  /**
+   * Read into by all connections and passed on as strings, which count towards the heap's limits. Buffers do not: tens of megabytes of
+   * them would pile up in each thread between two collections.
+   */
+  readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
+  #waiting = 0
+  #reportedMs = Number.NEGATIVE_INFINITY
+  socket: MainSocket
+
+  constructor(socket: MainSocket, clock: Clock, post: (message: FromReader) => void) {
+    this.socket = socket
+    this.#clock = clock
+    this.#post = post
+  }
+
+  /** Calls `onLinked` once the main thread has the connection. If that fails for good, the client gets status 503. */
+  open(client: Socket, introduction: string, onLinked: OnLinked): void {
+    this.#try({ client, introduction, onLinked })
+  }
+
+  #try(attempt: Attempt): void {
+    if (attempt.client.destroyed) return
+    const { path, secret } = this.socket
+    let code = 'ECONNRESET'
+    let receive = (text: string): void => {
+      if (!text.startsWith(secret)) code = 'ENOTSOCK'
+      if (code === 'ENOTSOCK' || attempt.client.destroyed) {
+        main.destroy()
+        return
+      }
+      main.off('close', onFailed)
+      receive = attempt.onLinked(main)
+      if (text.length > secret.length) receive(text.slice(secret.length))
+    }
+    const callback = (bytes: number) => {
+      receive(this.#buffer.toString('latin1', 0, bytes))
+      return true
+    }
+    const onFailed = () => this.#failed(attempt, code, secret)
+    const main = connect({ path, onread: { buffer: this.#buffer, callback } })
+    main.on('error', (error) => {
+      code = codeOf(error) ?? code
+    })
+    main.once('close', onFailed)
+    main.write(attempt.introduction)
+  }
+
+  #failed(attempt: Attempt, code: string, secret: string): void {
+    const { client } = attempt
+    if (client.destroyed) return
+    const nowMs = this.#clock.nowMs()
+    // The main thread's accept queue is full.
+    const isBusy = code === 'EAGAIN'
+    attempt.failingSinceMs = isBusy ? undefined : (attempt.failingSinceMs ?? nowMs)
+    if (!isBusy && nowMs - this.#reportedMs >= RETRY_MS) {
+      this.#reportedMs = nowMs
+      this.#post({ kind: 'unreachable', code, secret })
+    }
+    if (this.#waiting >= MAX_WAITING || nowMs - (attempt.failingSinceMs ?? nowMs) >= GIVE_UP_MS) {
+      this.#post({ kind: 'rejected', code })
+      // Closing with unread input would reset the connection and could discard the response.
+      client.resume().end(UNAVAILABLE)
+      this.#clock.after(LINGER_MS, () => client.destroy())
+      return
+    }
+    this.#waiting++
+    this.#clock.after(RETRY_MS, () => {
+      this.#waiting--
+      this.#try(attempt)
+    })
+  }
+}
