@@ -16,6 +16,7 @@ const SERVER_FILES = [
   'connect/envoy-program.ts',
   'connect/envoy-run.ts',
   'connect/gateway-run.ts',
+  'connect/proxy-run.ts',
   'connect/sidecar-run.ts',
   'federation/import.ts',
   'federation/secret.ts',
