@@ -110,10 +110,13 @@ function isUsableJwk(jwk: unknown): boolean {
   }
 }
 
+/** Envoy's parser is stricter than `URL`, which repairs extra slashes, spaces and empty ports. */
+const HTTP_URI = /^https?:\/\/(?:[\w.~%:!$&'()*+,;=-]+@)?(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?(?:[/?][!-~]*)?$/i
+
 function uriProblem(uri: string): string | undefined {
-  const url = /^https?:\/\/[!-~]+$/i.test(uri) ? URL.parse(uri) : null
+  const url = HTTP_URI.test(uri) ? URL.parse(uri) : null
   // The URI is not quoted: it may hold credentials.
-  if (url === null || uri.includes('\\') || addressProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
+  if (url === null || addressProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
     return 'is not a valid http or https URL'
   }
   return undefined

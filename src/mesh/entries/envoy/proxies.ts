@@ -198,6 +198,10 @@ export function* registrationProblems(service: ProxyRegistration, datacenter: st
   yield* field('Proxy.LocalServicePort', portProblem(proxy.LocalServicePort, { optional: true }))
   yield* field('Proxy.LocalServiceSocketPath', socketPathProblem(proxy.LocalServiceSocketPath))
   yield* listenerProblems('Proxy.', proxy)
+  const publicPort = Number(proxy.Config?.['bind_port']) || service.Port
+  for (const [at, { ListenerPort }] of items('Proxy.Expose.Paths', proxy.Expose.Paths)) {
+    if (ListenerPort === publicPort) yield `${at}.ListenerPort ${ListenerPort} is the port of the proxy itself`
+  }
   const binds = new Set<string>()
   for (const [at, upstream] of items('Proxy.Upstreams', proxy.Upstreams)) {
     yield* upstreamProblems(at, upstream, check)
