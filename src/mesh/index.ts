@@ -92,6 +92,7 @@ export { intentionRules } from './rulesets/intention-rules.ts'
 export { type ProxyRuleset, rulesetJson } from './rulesets/proxy-ruleset.ts'
 export type * from './rulesets/ruleset.ts'
 export { MeshGatewayRuleset, SidecarRuleset } from './rulesets/schema.ts'
+export { withDistinctServerNames } from './rulesets/server-names.ts'
 export { isTransparent, type TransparentInputs, transparentPlaces, virtualQuestion } from './rulesets/transparent.ts'
 export { upstreamChain } from './rulesets/upstream-chain.ts'
 export {

@@ -9,6 +9,7 @@
  * | gateways | the federation states of all datacenters |
  * | a service, its subsets | health of its sidecars, native instances, terminating gateways; its resolver; the trust domain |
  */
+import { foldCase } from '#base'
 import { trustDomainOf } from '#ca'
 import {
   type CheckServiceNode,
@@ -22,7 +23,7 @@ import {
   type ServiceResolver,
   ServiceSpecificRequest,
 } from '#codec'
-import { checkServiceNodeFields, entrySource, federationState, filtered, health, internal, linksOf } from '#endpoints'
+import { entrySource, federationState, health, internal, linksOf } from '#endpoints'
 import {
   buildGatewayRuleset,
   buildGatewayService,
@@ -31,10 +32,12 @@ import {
   type MeshGatewayRuleset,
   namedPorts,
   resolveServiceConfig,
+  withDistinctServerNames,
 } from '#mesh'
 import type { ServiceInstance, StoredRoots } from '#state'
 import type { PartFactory } from './part-factory.ts'
 import { DerivedPart, type FollowedPart, NamedParts, type TablePart } from './parts.ts'
+import { subsetInstances } from './subset-instances.ts'
 
 /** The service that servers are registered as. */
 const SERVERS = 'consul'
@@ -129,11 +132,13 @@ export class GatewayParts {
     resolvers: readonly ServiceResolver[],
     trustDomain: string,
   ): readonly GatewayService[] {
-    const byService = Map.groupBy(inMesh, ({ service }) => service)
+    // Names of services have no case, as in the catalog and in server names.
+    const spellings = new Map(inMesh.toReversed().map(({ service }) => [foldCase(service), service]))
+    const byService = Map.groupBy(inMesh, ({ service }) => spellings.get(foldCase(service)) ?? service)
     byService.delete('')
     const resolverOf = new Map(resolvers.map((resolver) => [resolver.Name.toLowerCase(), resolver]))
     this.#services.keepOnly(byService.keys())
-    return [...byService].flatMap(([service, called]) => {
+    const targets = [...byService].flatMap(([service, called]) => {
       const instances = called.map(({ instance }) => instance)
       const resolver = resolverOf.get(service.toLowerCase())
       const records = instances.flatMap(({ Node, Service, Checks }) => [Node, Service, ...(Checks ?? [])])
@@ -141,7 +146,9 @@ export class GatewayParts {
       return this.#services
         .of(service, () => new DerivedPart())
         .get([trustDomain, resolver, ...records], () => withSubsets(of, instances, resolver))
+        .map((target) => ({ SNI: target.SNI, service, target }))
     })
+    return withDistinctServerNames(targets, ({ service }) => service).map(({ target }) => target)
   }
 }
 
@@ -175,7 +182,7 @@ function withSubsets(
   const whole = wanted.map(([subset, said]) =>
     buildGatewayService({
       ...{ ...of, subset, port: '', onlyPassing: said?.OnlyPassing ?? false },
-      instances: said ? filtered(instances, said.Filter, checkServiceNodeFields) : instances,
+      instances: said ? subsetInstances(instances, said.Filter) : instances,
     }),
   )
   const ports = new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))

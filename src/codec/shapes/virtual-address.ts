@@ -48,6 +48,8 @@ export const VirtualUpstream = struct('VirtualUpstream', {
   MeshGateway: string,
   /** What it is called by instead, where it is outside of the mesh. */
   Destination: pointer(DestinationConfig),
+  /** Of its service-defaults if it is a destination, else of its address. The oldest keeps an address that several claim. */
+  CreateIndex: wireOmitEmpty(raftIndex.CreateIndex),
 })
 export type VirtualUpstream = ReturnType<typeof VirtualUpstream.of>
 /** The services that one service may call, with the facts about the answer. */

@@ -2,7 +2,13 @@
  * Which services are behind an ingress or terminating gateway: what its config entry says, whether it is registered or not.
  */
 import { foldCase } from '#base'
-import { type CheckServiceNode, GatewayService, type IngressGateway, type TerminatingGateway } from '#codec'
+import {
+  type CheckServiceNode,
+  GatewayService,
+  type IngressGateway,
+  type NodeService,
+  type TerminatingGateway,
+} from '#codec'
 import { serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
@@ -119,16 +125,30 @@ interface Meant<T> {
   readonly FromWildcard: boolean
 }
 
-/** The services that an entry lists. "*" stands for all ordinary ones of the catalog that fit and are not listed by name. */
+/**
+ * The services that an entry lists, each in one spelling. "*" stands for all ordinary ones of the catalog that fit and are not
+ * listed by name.
+ */
 function meant<T extends { readonly Name: string }>(tx: ReadTx, listed: readonly T[], fits: Fits): readonly Meant<T>[] {
-  const named = new Set(listed.map(({ Name }) => foldCase(Name)))
-  const others = () => {
-    const names = new Set(tx.services.ofKind('').map(({ service }) => service.Service))
-    return [...names].filter((name) => name !== SERVERS && !named.has(foldCase(name)) && fits(name))
+  const named = Map.groupBy(listed, ({ Name }) => foldCase(Name))
+  const others = () => ordinaryNames(tx).filter((name) => !named.has(foldCase(name)) && fits(name))
+  return [...named.values()]
+    .flatMap((same) => same.slice(0, 1))
+    .flatMap((said): readonly Meant<T>[] =>
+      said.Name === ANY
+        ? others().map((name) => ({ name, said, FromWildcard: true }))
+        : [{ name: said.Name, said, FromWildcard: false }],
+    )
+}
+
+/** The names of the services that are no proxies. The spelling is in a service's certificate, so the oldest instance decides it. */
+function ordinaryNames(tx: ReadTx): readonly string[] {
+  const oldest = new Map<string, NodeService>()
+  for (const { service } of tx.services.ofKind('')) {
+    const name = foldCase(service.Service)
+    if (service.CreateIndex < (oldest.get(name)?.CreateIndex ?? Number.POSITIVE_INFINITY)) oldest.set(name, service)
   }
-  return listed.flatMap((said): readonly Meant<T>[] =>
-    said.Name === ANY
-      ? others().map((name) => ({ name, said, FromWildcard: true }))
-      : [{ name: said.Name, said, FromWildcard: false }],
-  )
+  oldest.delete(SERVERS)
+  oldest.delete(ANY)
+  return [...oldest.values()].map(({ Service }) => Service)
 }

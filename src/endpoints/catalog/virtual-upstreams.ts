@@ -24,14 +24,14 @@ export const virtualUpstreams = readOperation({
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
     const settings = settingsIn(tx)
-    const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual }) => {
+    const Upstreams = tx.virtualAddresses.all().flatMap(({ Service: id, Address, Manual, CreateIndex }) => {
       const { service: Service, port: Port, datacenter: Datacenter } = parseUpstreamId(id, datacenter)
       const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
       if (isItself || !isCallable(Service)) return []
       const said = settings(Service)
       // What is outside of the mesh has no named ports.
       if (Port !== '' && said.Destination !== null) return []
-      return [VirtualUpstream.of({ Service, Port, Datacenter, Address, Manual, ...said })]
+      return [VirtualUpstream.of({ Service, Port, Datacenter, Address, Manual, CreateIndex, ...said })]
     })
     return IndexedVirtualUpstreams.of({ Upstreams })
   },
@@ -44,7 +44,9 @@ export const virtualUpstreams = readOperation({
 /** Returns what config entries say of a service to those that call it. */
 function settingsIn(
   tx: ReadTx,
-): (service: string) => Pick<VirtualUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> {
+): (
+  service: string,
+) => Pick<VirtualUpstream, 'DialedDirectly' | 'Destination' | 'MeshGateway'> & { CreateIndex?: number } {
   const everyone = tx.configEntries.get('proxy-defaults', 'global')
   const own = new Map(tx.configEntries.ofKind('service-defaults').map((entry) => [foldCase(entry.Name), entry]))
   return (service) => {
@@ -52,6 +54,7 @@ function settingsIn(
     return {
       DialedDirectly: defaults?.TransparentProxy.DialedDirectly || everyone?.TransparentProxy.DialedDirectly || false,
       Destination: defaults?.Destination ?? null,
+      ...(defaults?.Destination ? { CreateIndex: defaults.CreateIndex } : {}),
       MeshGateway: defaults?.MeshGateway.Mode || everyone?.MeshGateway.Mode || VIRTUAL_GATEWAY_MODE,
     }
   }

@@ -31,6 +31,7 @@ import { bindApiGateways } from './api-gateway-bindings.ts'
 import { requireEnforceable, requireReadable } from './caller-datacenters.ts'
 import { maySee, requireRead, requireWrite } from './config-entry-rights.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
+import { checkSubsets } from './subset-checks.ts'
 
 const request = encodedAs(ConfigEntryRequest, { Kind: true, Op: true, Datacenter: true, Entry: true, Token: true })
 
@@ -90,6 +91,7 @@ async function upsert(
     const old = tx.configEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
     const stored = checkWrite(entrySourceForWrites(tx), entry, datacenter)
+    checkSubsets(tx, old, stored)
     requireEnforceable(ports, tx, old, stored)
     tx.putConfigEntry(stored)
     bindApiGateways(tx, entry.Kind)

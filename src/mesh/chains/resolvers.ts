@@ -13,6 +13,10 @@ import {
 import { serviceSni, type TargetName, targetId } from '../names.ts'
 import type { ChainContext } from './context.ts'
 
+/** The forms of portSni() and destinationSni(). */
+const RESERVED_NAME = /^(?:[^.]+\.port|destination\.[^.]+)\../
+const DOTTED_PREFIX = 'service~'
+
 /** Collects the resolver nodes of a chain and the targets that they lead to. */
 export class ChainResolvers {
   readonly nodes = new Map<string, DiscoveryGraphNode>()
@@ -30,10 +34,26 @@ export class ChainResolvers {
   nodeFor(service: string, subset: string): string {
     const { datacenter } = this.#context.request
     const target = this.#resolve({ service, subset, datacenter, peer: '' })
-    const id = targetId(target)
+    const id = this.#idOf(target)
     const key = `resolver:${id}`
     if (!this.nodes.has(key)) this.nodes.set(key, this.#node(id, target))
     return key
+  }
+
+  #idOf(name: TargetName): string {
+    return `${this.#prefixOf(name)}${targetId(name)}`
+  }
+
+  /**
+   * Distinguishes a service with dots in its name from another service's subset, named port or destination of the same spelling.
+   * A proxy would otherwise have one cluster for both, and send the calls of one to the other.
+   */
+  #prefixOf({ service, subset }: TargetName): string {
+    const dot = service.indexOf('.')
+    if (dot < 0) return ''
+    if (RESERVED_NAME.test(subset === '' ? service : `${subset}.${service}`)) return DOTTED_PREFIX
+    const parent = subset === '' ? this.#context.source.get('service-resolver', service.slice(dot + 1)) : undefined
+    return Object.hasOwn(parent?.Subsets ?? {}, service.slice(0, dot)) ? DOTTED_PREFIX : ''
   }
 
   #node(id: string, target: TargetName): DiscoveryGraphNode {
@@ -88,7 +108,7 @@ export class ChainResolvers {
     const ids = new Set<string>()
     for (const asked of failoverNames(target, policy)) {
       const name = this.#resolve(asked)
-      const other = targetId(name)
+      const other = this.#idOf(name)
       if (other === id || ids.has(other)) continue
       ids.add(other)
       this.#addTarget(name, name.peer === '' ? this.#context.source.get('service-resolver', name.service) : undefined)
@@ -97,7 +117,7 @@ export class ChainResolvers {
   }
 
   #addTarget(name: TargetName, entry: ServiceResolver | undefined): void {
-    const id = targetId(name)
+    const id = this.#idOf(name)
     if (this.targets.has(id)) return
     const { source, request } = this.#context
     const defaults = source.get('service-defaults', name.service)
@@ -122,7 +142,7 @@ export class ChainResolvers {
         ...(defaults === undefined ? {} : { TransparentProxy: defaults.TransparentProxy }),
         External: external !== '',
         SNI: external === '' ? sni : external,
-        Name: sni,
+        Name: sni === '' ? '' : `${this.#prefixOf(name)}${sni}`,
       }),
     )
   }

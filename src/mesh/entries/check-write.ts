@@ -2,8 +2,8 @@
  * Whether a write leaves everything that depends on it in order: chains that lead to the service, its intentions on
  * requests, the gateways that offer it. Nothing half valid is stored.
  */
-import { HanseError } from '#base'
-import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
+import { canonicalHost, formatHostPort, HanseError } from '#base'
+import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
 import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
 import { seesRequests } from '../names.ts'
@@ -36,10 +36,29 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
     newProblem(source, withChange(source, change), change) ??
-    newEnvoyProblem(stored, source.get(change.kind, change.name), datacenter)
+    newEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
+    takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
   checkChange(source, change, datacenter)
   return stored
+}
+
+/**
+ * Several services may have the same destination, and callers that may use both reach the older one. So an older entry must
+ * not add an address that a newer one has: it would take its calls.
+ */
+function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | undefined {
+  if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined
+  const before = source.get(entry.Kind, entry.Name)
+  if (before === undefined) return undefined
+  const placesOf = ({ Destination: to }: ServiceDefaults) =>
+    (to?.Addresses ?? []).map((address) => formatHostPort(canonicalHost(address), to?.Port ?? 0))
+  const added = new Set(placesOf(entry))
+  for (const place of placesOf(before)) added.delete(place)
+  if (added.size === 0) return undefined
+  const newer = source.all(entry.Kind).filter(({ CreateIndex }) => CreateIndex >= before.CreateIndex)
+  const taken = newer.flatMap(placesOf).find((place) => added.has(place))
+  return taken && `Destination.Addresses: ${JSON.stringify(taken)} is the destination of another service`
 }
 
 /** Checks the removal of an entry; one that does not exist may be removed. */

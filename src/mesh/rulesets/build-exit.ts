@@ -20,11 +20,12 @@ import { destinationSni, serviceSni } from '../names.ts'
 import { plainObject } from '../plain.ts'
 import { accessLogsOf, tlsDemands, unsupportedExtensions } from './build-sidecar.ts'
 import type { ExitRuleset, ExitService, ExitTarget } from './edge-ruleset.ts'
-import { instanceEndpoints } from './endpoints.ts'
+import { instanceEndpoints, isDialable } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
 import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
 import type { RulesetLeaf } from './ruleset.ts'
+import { withDistinctServerNames } from './server-names.ts'
 import { numberOf } from './upstreams.ts'
 
 const NS_PER_MS = 1e6
@@ -80,7 +81,7 @@ const addresses = (
   { datacenter, trustDomain, link }: ExitServiceInputs,
   { Addresses, Port }: NonNullable<ServiceDefaults['Destination']>,
 ): ExitTarget[] =>
-  [...new Set(Addresses)].map((Address) => ({
+  [...new Set(Addresses)].filter(isDialable).map((Address) => ({
     SNI: destinationSni(trustDomain, link.Service.Name, datacenter, Address),
     IsAddress: true,
     Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
@@ -120,6 +121,17 @@ export function buildExitRuleset(inputs: ExitInputs): ExitRuleset {
     AccessLogs: accessLogsOf(inputs),
     Config,
     Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],
-    Services: services,
+    Services: withOwnTargets(services),
+  })
+}
+
+/** The services without the targets whose server name is another's or invalid. Unaffected services stay the same objects. */
+function withOwnTargets(services: readonly ExitService[]): readonly ExitService[] {
+  const all = services.flatMap(({ Name, Targets }) => Targets.map((target) => ({ SNI: target.SNI, Name, target })))
+  const kept = new Set(withDistinctServerNames(all, ({ Name }) => Name).map(({ target }) => target))
+  return services.flatMap((service) => {
+    const Targets = service.Targets.filter((target) => kept.has(target))
+    if (Targets.length === service.Targets.length) return [service]
+    return Targets.length === 0 ? [] : [{ ...service, Targets }]
   })
 }

@@ -4,8 +4,9 @@
  * Source: docs/protocol/federation.md §8.
  */
 import { isIP } from 'node:net'
-import { MadeInStretches } from '#base'
+import { canonicalHost, MadeInStretches } from '#base'
 import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, ServiceAddress } from '#codec'
+import { portProblem } from '../entries/field-checks.ts'
 import type { RulesetEndpoint } from './ruleset.ts'
 
 /** How a proxy in `datacenter` reaches a target. Without a mode, and at home, directly. */
@@ -79,15 +80,21 @@ function addressOf({ Node, Service }: CheckServiceNode, side: Side): ServiceAddr
   const chosen = tagged?.Address
     ? { Address: tagged.Address, Port: tagged.Port || own.Port }
     : { ...own, Address: nodes || own.Address }
-  return chosen.Address === '' || chosen.Port === 0 ? undefined : chosen
+  return isDialable(chosen.Address) && portProblem(chosen.Port) === undefined ? chosen : undefined
 }
+
+/** Whether Envoy accepts an address. It rejects all endpoints of a cluster for one with an IPv6 zone that it does not have. */
+export const isDialable = (address: string): boolean => /^[!-$&-~]+$/.test(address)
+
+/** The largest weight that agents accept. Envoy rejects a cluster whose weights add up to more than 32 bits. */
+const MAX_WEIGHT = 65_535
 
 function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { Healthy: boolean; Weight: number } {
   const states = (Checks ?? []).map(({ Status }) => Status)
   const warning = states.includes('warning')
   const Healthy = !states.includes('critical') && !(onlyPassing && states.some((state) => state !== 'passing'))
   const weight = warning ? Service?.Weights?.Warning : Service?.Weights?.Passing
-  return { Healthy, Weight: weight === undefined || weight < 1 ? 1 : weight }
+  return { Healthy, Weight: weight === undefined || weight < 1 ? 1 : Math.min(weight, MAX_WEIGHT) }
 }
 
 /** By which addresses the application may call a service of its own datacenter, besides virtual ones that we give out. */
@@ -117,7 +124,13 @@ export function addressesOf(
   // A terminating gateway has the calls of many services at its address.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
   const distinct = (addresses: readonly (string | undefined)[]) =>
-    [...new Set(addresses.flatMap((address) => (address && isIP(address) ? [address] : [])))].sort()
+    [
+      ...new Set(
+        addresses.flatMap((address) =>
+          address && isIP(address) && isDialable(address) ? [canonicalHost(address)] : [],
+        ),
+      ),
+    ].sort()
   return {
     shared: distinct(
       instances.flatMap(({ Service }) =>

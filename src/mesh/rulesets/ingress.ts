@@ -4,6 +4,7 @@
  * Source: docs/protocol/xds.md §4.
  */
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
+import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { seesRequests } from '../names.ts'
 import { allAddresses } from './build-sidecar.ts'
 import type { EntranceHost, EntranceListener, EntranceTls } from './edge-ruleset.ts'
@@ -33,7 +34,7 @@ export function ingressPlan(inputs: IngressInputs): EntrancePlan {
   }
   const listeners = (entry?.Listeners ?? []).flatMap((listener): EntranceListener[] => {
     const { Port, Protocol } = listener
-    const behind = servicesOf(inputs.links, listener)
+    const behind = servicesOf(inputs.links, listener).filter(({ name }) => !serviceNameProblem(name, inputs.datacenter))
     const common = { Address, Port, Protocol, TLS: tlsOf(entry?.TLS, listener.TLS) }
     if (!seesRequests(Protocol)) {
       return behind.slice(0, 1).map(({ name, said }) => {
@@ -43,7 +44,12 @@ export function ingressPlan(inputs: IngressInputs): EntrancePlan {
       })
     }
     for (const { name, said } of behind) ask(said, name, name)
-    const hosts = behind.map(({ name, said }) => hostOf(name, domainsFor(name, said, Port), name, said))
+    // A host that the entry gives to a service is not lost to the default host of another service's name.
+    const given = new Set(behind.flatMap(({ said }) => domainsOf(said.Hosts ?? [], Port)))
+    const hosts = behind.map(({ name, said }) => {
+      const domains = domainsFor(name, said, Port).filter((domain) => said.Hosts?.length || !given.has(domain))
+      return hostOf(name, domains, name, said)
+    })
     return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutRepeated(hosts) }]
   })
   return { listeners, certificates: [], questions: [...questions.values()], unsupported: unsupported(entry) }

@@ -2,12 +2,15 @@
  * What a transparent sidecar does with connections that the application makes without naming an upstream: virtual addresses lead to
  * services, addresses outside of the mesh to terminating gateways.
  *
- * An address leads to one place only. The virtual addresses that this datacenter gives out come first, so that nobody takes the calls
- * of another service by registering its address.
+ * An address leads to one place only, however it is spelled. The virtual IPs that this datacenter or an operator assigns come first,
+ * so that no service takes the calls of another by claiming its address. Of two services with the same claim, the older one keeps it.
  */
+import { canonicalHost } from '#base'
 import type { VirtualUpstream } from '#codec'
+import { serverNameProblem } from '../entries/envoy/values.ts'
 import { destinationSni } from '../names.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
+import { isDialable } from './endpoints.ts'
 import type { TransparentDestination, TransparentRules, TransparentUpstream } from './ruleset.ts'
 import { hasChain, questionAbout, type UpstreamContext, type UpstreamQuestion } from './upstreams.ts'
 
@@ -77,8 +80,8 @@ export const calledInMesh = (inputs: TransparentInputs | undefined): readonly Bu
 /** All of the upstreams that these rules are made from: the same values for as long as nothing of that has changed. */
 export const transparentPlaces = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
   upstreams.flatMap(({ upstream, clusters, addresses }, index) => {
-    const { Address, Manual, Destination, DialedDirectly } = called[index]!
-    const own = [Address, ...(Manual ?? [])].join()
+    const { Address, Manual, Destination, DialedDirectly, CreateIndex } = called[index]!
+    const own = [CreateIndex, Address, ...(Manual ?? []), Destination?.Port, ...(Destination?.Addresses ?? [])].join()
     return [upstream, own, addresses().shared.join(), DialedDirectly && addresses().own.join(), Destination && clusters]
   })
 
@@ -87,28 +90,36 @@ interface Pair {
   readonly built: BuiltUpstream
 }
 
-/** Those that lead anywhere. */
+/** Those that lead anywhere, and whose names Envoy accepts. */
 const pairsOf = ({ called, upstreams }: TransparentInputs): Pair[] =>
   called.flatMap((each, index) => {
     const built = upstreams[index]
-    return built === undefined || built.upstream.Splits.length === 0 ? [] : [{ called: each, built }]
+    if (built === undefined || built.upstream.Splits.length === 0) return []
+    const targets = Object.values(built.upstream.Chain.Targets ?? {})
+    return targets.some((target) => serverNameProblem(target?.SNI ?? '')) ? [] : [{ called: each, built }]
   })
 
 const isInMesh = ({ called }: Pair): boolean => called.Destination === null
 
+const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
+  pairs.toSorted((a, b) => a.called.CreateIndex - b.called.CreateIndex)
+
+/** The virtual IPs that a service was assigned, and did not claim itself. */
+const assignedTo = ({ called }: Pair): readonly string[] =>
+  [called.Address, ...(called.Manual ?? [])].filter(isDialable).map(canonicalHost)
+
 function withAddresses(pairs: readonly Pair[]): TransparentUpstream[] {
   const taken = new Set(pairs.map(({ called }) => called.Address))
-  const free = (addresses: readonly string[]) =>
-    addresses.filter((address) => {
-      if (taken.has(address)) return false
-      taken.add(address)
-      return true
-    })
-  const shared = pairs.map(({ called, built }) => free([...(called.Manual ?? []), ...built.addresses().shared]))
-  return pairs.map(({ called, built }, index) => ({
-    Upstream: built.upstream,
-    Addresses: [called.Address, ...shared[index]!].sort(),
-    InstanceAddresses: called.DialedDirectly ? free(built.addresses().own) : [],
+  const byAge = oldestFirst(pairs)
+  const claim = (addressesOf: (pair: Pair) => readonly string[]) =>
+    new Map(byAge.map((pair) => [pair, addressesOf(pair).filter((each) => !taken.has(each) && taken.add(each))]))
+  const manual = claim(assignedTo)
+  const shared = claim(({ built }) => built.addresses().shared)
+  const own = claim(({ called, built }) => (called.DialedDirectly ? built.addresses().own : []))
+  return pairs.map((pair) => ({
+    Upstream: pair.built.upstream,
+    Addresses: [pair.called.Address, ...(manual.get(pair) ?? []), ...(shared.get(pair) ?? [])].sort(),
+    InstanceAddresses: own.get(pair) ?? [],
   }))
 }
 
@@ -117,7 +128,8 @@ function destinationsOf(
   pairs: readonly Pair[],
 ): TransparentDestination[] {
   const found = new Map<string, TransparentDestination>()
-  for (const { called, built } of pairs) {
+  const assigned = new Set(pairs.filter(isInMesh).flatMap(assignedTo))
+  for (const { called, built } of oldestFirst(pairs)) {
     const { Service, Datacenter, Destination } = called
     const target = built.clusters[0]?.Targets[0]
     if (Destination === null || Datacenter !== datacenter || !target) continue
@@ -125,9 +137,15 @@ function destinationsOf(
       (node) => node?.Resolver?.Target === target.TargetID,
     )?.Resolver
     const RequestTimeoutMs = Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS
-    for (const Address of Destination.Addresses ?? []) {
+    const names = new Set<string>()
+    for (const written of (Destination.Addresses ?? []).filter(isDialable)) {
+      const Address = canonicalHost(written)
       const key = `${Address} ${Destination.Port}`
-      const SNI = destinationSni(trustDomain, Service, Datacenter, Address)
+      // The terminating gateway knows the address as it is written.
+      const SNI = destinationSni(trustDomain, Service, Datacenter, written)
+      if (serverNameProblem(SNI) || names.has(SNI.toLowerCase())) continue
+      names.add(SNI.toLowerCase())
+      if (assigned.has(Address)) continue
       const destination = { Address, Port: Destination.Port, Protocol: built.upstream.Protocol, RequestTimeoutMs }
       if (!found.has(key)) found.set(key, { ...destination, Target: { ...target, Name: SNI, SNI } })
     }

@@ -1,0 +1,30 @@
+/**
+ * The checks of a resolver's subsets that need the catalog. Subsets that are stored already, unchanged, are not checked.
+ */
+import { HanseError } from '#base'
+import { type ConfigEntry, compileFilter } from '#codec'
+import { meshError } from '#mesh'
+import type { ReadTx } from '#state'
+import { instancesInMesh } from '../catalog/gateway-links.ts'
+import { checkServiceNodeFields } from '../filter-fields.ts'
+
+/** @throws HanseError ENTRY_INVALID for a filter that cannot be evaluated, or a subset with the server name of a service */
+export function checkSubsets(tx: ReadTx, before: ConfigEntry | undefined, entry: ConfigEntry): void {
+  if (entry.Kind !== 'service-resolver') return
+  const known = new Map(Object.entries((before?.Kind === entry.Kind ? before.Subsets : null) ?? {}))
+  for (const [subset, { Filter }] of Object.entries(entry.Subsets ?? {})) {
+    const reject = (problem: string) =>
+      meshError('ENTRY_INVALID', { problem: `Subsets["${subset}"]${problem}`, kind: entry.Kind, name: entry.Name })
+    const namesake = `${subset}.${entry.Name}`
+    if (!known.has(subset) && instancesInMesh(tx, namesake).length > 0) {
+      throw reject(` would have the same TLS server name as the service ${JSON.stringify(namesake)}`)
+    }
+    if (known.get(subset)?.Filter === Filter) continue
+    try {
+      compileFilter(Filter, checkServiceNodeFields)
+    } catch (thrown) {
+      if (!(thrown instanceof HanseError)) throw thrown
+      throw reject(`.Filter is not a valid filter: ${thrown.facts['problem']}`)
+    }
+  }
+}
