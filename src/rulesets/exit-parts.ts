@@ -22,7 +22,7 @@ import {
   type ServiceResolver,
   ServiceSpecificRequest,
 } from '#codec'
-import { checkServiceNodeFields, entrySource, filtered, health, linksOf } from '#endpoints'
+import { entrySource, health, linksOf } from '#endpoints'
 import {
   buildExitRuleset,
   buildExitService,
@@ -37,6 +37,7 @@ import { providersOf } from './alike-parts.ts'
 import { LeafParts } from './leaf-parts.ts'
 import type { PartFactory } from './part-factory.ts'
 import { DerivedPart, type FollowedPart, NamedParts, type TablePart } from './parts.ts'
+import { subsetInstances } from './subset-instances.ts'
 
 const KIND = 'terminating-gateway'
 
@@ -119,7 +120,7 @@ export class ExitParts {
         const instances = wanted.map(([subset, part]) => ({
           subset,
           onlyPassing: part?.OnlyPassing ?? false,
-          nodes: part ? filtered(Nodes ?? [], part.Filter, checkServiceNodeFields) : (Nodes ?? []),
+          nodes: part ? subsetInstances(Nodes ?? [], part.Filter) : (Nodes ?? []),
         }))
         return buildExitService({ ...said, datacenter, trustDomain, link, leaf, defaultAllow, instances })
       })

@@ -101,3 +101,21 @@ test('the most specific listener owns a host, with or without a route for it', (
     [['*.example.com', 'blog'], ['pay.example.com', 'payments'], ['*.bank.example.com']],
   )
 })
+
+test('routes for one host in two spellings are merged, and hosts with the same checksum stay apart', () => {
+  const to = (service: string, host: string) =>
+    route(service, { Hostnames: [host], Rules: [{ Services: [{ Name: service }] }] })
+  const { listeners, upstreams } = planned(
+    gateway(listener()),
+    // These two words have the same CRC-32.
+    ...[to('a', 'plumless'), to('b', 'buckeroo'), to('c', 'Plumless')],
+  )
+  const servicesAt = (id: string) => Object.values(upstreams.find(({ ID }) => ID === id)?.ClusterOfNode ?? {})
+  assert.deepEqual(
+    listeners[0]?.Hosts.map(({ Domains, Upstream }) => [Domains[0], servicesAt(Upstream).map((name) => name[0])]),
+    [
+      ['plumless', ['a', 'c']],
+      ['buckeroo', ['b']],
+    ],
+  )
+})

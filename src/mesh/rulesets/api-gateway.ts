@@ -37,7 +37,8 @@ export function apiGatewayListeners(source: EntrySource, name: string): readonly
       const AreFiles = Kind === 'file-system-certificate'
       const found = source.get(AreFiles ? 'file-system-certificate' : 'inline-certificate', Name)
       const { Certificate = '', PrivateKey = '' } = found ?? {}
-      return found ? [{ Name: `${Kind || 'inline-certificate'}/${Name}`, AreFiles, Certificate, PrivateKey }] : []
+      if (!found || (AreFiles && (Certificate === '' || PrivateKey === ''))) return []
+      return [{ Name: `${Kind || 'inline-certificate'}/${Name}`, AreFiles, Certificate, PrivateKey }]
     })
     return { listener, http: routesOf('http-route').sort(byAge), tcp: routesOf('tcp-route').sort(byAge), certificates }
   })
@@ -145,12 +146,16 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   const routed = http.flatMap((route) => {
     const named = route.Hostnames?.length ? route.Hostnames : [own]
     const here = named.flatMap((host) => (covers(own, host) ? [host] : covers(host, own) ? [own] : []))
-    return [...new Set(here)].map((host) => ({ host, rules: route.Rules ?? [] }))
+    return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
   })
   const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)
+  const ids = new Set<string>()
   return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
     const all = routes.flatMap(({ rules }) => rules)
-    const id = hostId(gateway, listener, host)
+    const short = hostId(gateway, listener, host)
+    // It is easy to find a host with the checksum of another, which must not get that one's routes.
+    const id = ids.has(short) ? `${short}~${host}` : short
+    ids.add(id)
     return { id, host, all, needsToken: needsToken || all.some(({ Filters }) => Filters.JWT) }
   })
 }
