@@ -83,11 +83,33 @@ test('hanse k8s status names a route that is not served, with the reason', () =>
   assert.match(status, /^PROBLEM +HTTPRoute default\/moved: filter "RequestRedirect" is not supported$/m)
 })
 
+test('neither a route nor a pod of another namespace gets the service of a team', async () => {
+  const marks = { 'consul.hashicorp.com/connect-inject-status': 'injected' }
+  const metadata = { name: 'web', namespace: dc1.namespace }
+  const annotations = { ...marks, 'consul.hashicorp.com/connect-service': 'web' }
+  const containers = [{ name: 'main', image: 'hanse:0.1.0', command: ['sleep', 'infinity'] }]
+  apply(
+    { ...httpRoute('web', { backendRefs: [{ name: 'web', port: 80 }] }), metadata },
+    {
+      ...{ apiVersion: 'v1', kind: 'Pod', metadata: { ...metadata, labels: marks, annotations } },
+      spec: { containers, terminationGracePeriodSeconds: 0 },
+    },
+  )
+  const events = dc1.kubectl('get events --field-selector reason=PodServiceDenied')
+  await clusters.until('the pod has an Event', events, (text) => /"default" has no write permission/.test(text))
+  const route = dc1.kubectl('get httproute web --output json')
+  await clusters.until('the route is not resolved', route, (text) => text.includes('BackendNotFound'))
+  clusters.sh(dc1.kubectl('delete pod/web httproute/web'))
+})
+
 test('what runs a Gateway goes with it, and with the switch for all of them', async () => {
   const left = dc1.kubectl('get deployments,services,serviceaccounts --output name')
   const isGone = (text: string) => !text.includes('consul-shop')
   const object = clusters.sh(dc1.kubectl('get gateway shop --output json'))
+  const policies = dc1.consulAsManager('acl policy list')
+  assert.match(clusters.sh(policies), /shop-policy/)
   clusters.sh(dc1.kubectl('delete gateway shop'))
+  await clusters.until('its policy is deleted', policies, (text) => !text.includes('shop-policy'))
   await clusters.until('nothing runs it', left, isGone)
   const services = dc1.consulAsManager('catalog services')
   await clusters.until('it is no service any more', services, (text) => !/^shop$/m.test(text))

@@ -15,10 +15,12 @@ import {
   CUSTOM_RESOURCES,
   type CustomObject,
   type CustomResourceKind,
+  entryNameOf,
   entryOf,
 } from '../definitions/custom-resources.ts'
 import { type AdmissionAnswer, admitEphemeralContainers } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
+import { FINALIZER } from './config-entries.ts'
 import { OpenReviews } from './open-reviews.ts'
 
 /** Kubernetes takes no object above 1.5 MiB; a review holds the old one as well. */
@@ -67,7 +69,7 @@ export function refusalOf(
   }
   try {
     const entry = configEntryName(entryOf(kind, object, datacenter))
-    const old = before ? entryNameOf(kind, before, datacenter) : entry
+    const old = before ? writtenNameOf(kind, before, datacenter) : entry
     if (old === undefined || old === entry) return undefined
     // The old entry would stay in force, and no object would stand for it.
     return `spec.destination.name: cannot change from "${old}" to "${entry}": delete this object, and create another`
@@ -77,7 +79,9 @@ export function refusalOf(
 }
 
 /** @returns undefined for an object that never stood for an entry */
-function entryNameOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): string | undefined {
+function writtenNameOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): string | undefined {
+  // An earlier release may have accepted a spec that this one rejects.
+  if (object.metadata.finalizers?.includes(FINALIZER)) return entryNameOf(kind, object)
   try {
     return configEntryName(entryOf(kind, object, datacenter))
   } catch {

@@ -122,6 +122,9 @@ test('refusalOf() keeps intentions from being moved to another service, which wo
     refusalOf('ServiceIntentions', intentions(after, 'deny'), 'dc1', intentions(before))
   assert.match(refused('api', 'pay') ?? '', /destination\.name: cannot change from "api" to "pay": delete this object/)
   assert.equal(refused('api', 'api'), undefined)
+  const metadata = { name: 'web', finalizers: ['finalizers.consul.hashicorp.com'] }
+  const invalidSinceWritten = { ...intentions('api', 'maybe'), metadata }
+  assert.match(refusalOf('ServiceIntentions', intentions('pay'), 'dc1', invalidSinceWritten) ?? '', /cannot change/)
 })
 
 test('specName() writes fields as the reference does', () => {
