@@ -146,10 +146,10 @@ export function diagnoseNotCopied(
   const types = new Map<string, string[]>()
   for (const [type, reason] of Object.entries(reasons)) types.set(reason, [...(types.get(reason) ?? []), type])
   const each = [...types].map(([reason, names]) => `${names.join(', ')}: ${reason}`)
-  const isAboutAccess = Object.keys(reasons).some((type) => type.startsWith('acl-') || type === 'config-entries')
-  const revocations = isAboutAccess
+  const ofIntentions = 'config-entries' in reasons ? 'revocations do not arrive for intentions, and ' : ''
+  const revocations = Object.keys(reasons).some((type) => type.startsWith('acl-'))
     ? 'revocations do not arrive (only global tokens are still checked against the primary, one by one), and '
-    : ''
+    : ofIntentions
   return {
     Code: 'NOT_COPIED',
     Message: `Copying from primary datacenter "${primaryDatacenter}": ${revocations}what changes there does not arrive in "${datacenter}": ${each.join('; ')}`,
