@@ -3,6 +3,7 @@
  *
  * Each suite keeps the files that cover its main paths; these are the slow variations and failure scenarios.
  */
+
 export const LONG_TESTS = [
   ...['changes', 'document', 'growth', 'mistakes', 'neighbours', 'protocols', 'variations'].map(
     (name) => `test/kube/${name}.test.ts`,
