@@ -5,8 +5,8 @@
  * `namespace.name`: many namespaces have one of the same name.
  */
 import { foldCase, messageOf } from '#base'
-import type { ConfigEntry } from '#codec'
-import { covers, entryFromValue, normalizeEntry, validateEntry } from '#mesh'
+import { type ConfigEntry, configEntryName } from '#codec'
+import { covers, entryFromValue, entryHash, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
 import { DATACENTER_META, KUBERNETES, SOURCE_META } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { type BackendObjects, type BackendResolver, backendResolver } from './backends.ts'
@@ -144,7 +144,7 @@ function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: Gat
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
   try {
-    const made = ownEntry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects)
+    const made = checked(gateway, entry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects), objects)
     return { ...plan, reason: 'Invalid', problem: undefined, entry: made }
   } catch (error) {
     return rejected('Invalid', messageOf(error))
@@ -164,15 +164,24 @@ function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects:
   return made
 }
 
+/** The last check of each object's entry: all routes are planned again at every change, and compiling patterns is costly. */
+const envoyChecks = new WeakMap<Gateway | Route, { readonly hash: bigint; readonly problem: string | undefined }>()
+
 /**
- * An entry whose name must be free: routes bind to a gateway by its name, whoever wrote the gateway's entry.
+ * Checks the entry of a Gateway or route. Its name must be free, since routes bind to a gateway by name, whoever wrote the gateway's
+ * entry. And Envoy must accept it: all routes of a port are one RouteConfiguration, which Envoy accepts or rejects as a whole.
  *
- * @throws ENTRY_TAKEN, ENTRY_DECODE, ENTRY_INVALID
+ * @throws ENTRY_TAKEN; the problem as an Error
  */
-function ownEntry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects: GatewayApiObjects): ConfigEntry {
-  const key = entryKey(Kind, Name)
+function checked(source: Gateway | Route, made: ConfigEntry, objects: GatewayApiObjects): ConfigEntry {
+  const key = entryKey(made.Kind, configEntryName(made))
   if (objects.foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
-  return entry(Kind, Name, fields, objects)
+  const hash = entryHash(made)
+  const last = envoyChecks.get(source)
+  const problem = last?.hash === hash ? last.problem : newEnvoyProblem(made, undefined, objects.datacenter)
+  envoyChecks.set(source, { hash, problem })
+  if (problem !== undefined) throw new Error(problem)
+  return made
 }
 
 const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEntry =>
@@ -214,8 +223,8 @@ function planRoute(
           .filter((plan) => fallbackOf(plan, gateway.listeners) === undefined)
           .map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
       )
-      const checked = routeEntry(kind, route, Parents, (backend) => resolve(kind, route, backend), objects)
-      if (Parents.length > 0) made = checked
+      const valid = routeEntry(kind, route, Parents, (backend) => resolve(kind, route, backend), objects)
+      if (Parents.length > 0) made = valid
       for (const { listeners } of parents) for (const listener of listeners) listener.routes++
     } catch (error) {
       problem =
@@ -286,5 +295,6 @@ function routeEntry(
       : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
   const field = unsupportedRouteField(kind, route)
   if (field !== undefined) throw unsupported(field)
-  return ownEntry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
+  const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
+  return checked(route, made, objects)
 }

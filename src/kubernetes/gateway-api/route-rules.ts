@@ -2,9 +2,7 @@
  * The rules of an HTTPRoute → those of the config entry `http-route`. Pure.
  *
  * A route that asks for something else than the entry has is refused as a whole: half of it would send requests where nobody wants them.
- * So is one that Envoy would reject: all routes of a port are one RouteConfiguration, which Envoy accepts or rejects as a whole.
  */
-import { headerNameProblem, headerValueProblem, methodProblem, modifiedHeaderProblem, regexProblem } from '#mesh'
 import type { Backend, RequestMatch, RouteFilter, RouteRule } from './objects.ts'
 
 /** What a route asks for that there is not, or that it may not have. */
@@ -22,11 +20,6 @@ export class RouteProblem extends Error {
 
 export const unsupported = (what: string): RouteProblem =>
   new RouteProblem('Accepted', 'UnsupportedValue', `${what} is not supported`)
-
-/** @param problem - the result of a check of the field @throws RouteProblem */
-function check(field: string, problem: string | undefined): void {
-  if (problem !== undefined) throw new RouteProblem('Accepted', 'UnsupportedValue', `${field} ${problem}`)
-}
 
 /** A negative timeout switches it off; zero would mean the default. */
 const NO_TIMEOUT = '-1s'
@@ -62,11 +55,6 @@ function conditionsOf(
   { path = {}, headers = [], queryParams = [], method = '' }: RequestMatch,
   prefix: string | undefined,
 ): readonly Conditions[] {
-  if (method !== '') check('method', methodProblem(method))
-  for (const { name } of headers) check('a header name', headerNameProblem(name))
-  for (const { type, value = '' } of [path, ...headers, ...queryParams]) {
-    if (type === 'RegularExpression') check(JSON.stringify(value.slice(0, 100)), regexProblem(value))
-  }
   const rest = {
     Method: method,
     Headers: headers.map(({ type, name: Name, value: Value }) => ({ Match: valueMatch(type), Name, Value })),
@@ -140,16 +128,9 @@ const retryFilterOf = ({ attempts = 1, codes = [] }: NonNullable<RouteRule['retr
 })
 
 function headersOf({ set = [], add = [], remove = [] }: NonNullable<RouteFilter['requestHeaderModifier']> = {}) {
-  for (const name of [...[...set, ...add].map((header) => header.name), ...remove]) {
-    check('a modified header', modifiedHeaderProblem(name))
-  }
-  const pairs = (all: typeof set) => Object.fromEntries(all.map(({ name, value }) => [name, literal(name, value)]))
+  const pairs = (all: typeof set) => Object.fromEntries(all.map(({ name, value }) => [name, literal(value)]))
   return { Set: pairs(set), Add: pairs(add), Remove: remove }
 }
 
 /** Header values of config entries are Envoy format strings, in which `%ENVIRONMENT(…)%` would read the gateway's environment. */
-function literal(name: string, value: string): string {
-  const escaped = value.replaceAll('%', '%%')
-  check(`the value of header "${name}"`, headerValueProblem(escaped))
-  return escaped
-}
+const literal = (value: string): string => value.replaceAll('%', '%%')
