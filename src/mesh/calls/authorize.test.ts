@@ -159,6 +159,19 @@ test('what cannot be checked opens nothing: tokens, costly patterns, requests of
   assert.deepEqual([allowed, byRequest, asks(tcp, '/')], [false, false, false])
 })
 
+test('a path of a rule matches however either side encodes it', () => {
+  for (const PathPrefix of ['/\u00fc{', '/%c3%bc%7b', '/%C3%BC%7B']) {
+    const of = ruleset([{ Action: 'deny', HTTP: { PathPrefix } }], { allow: true })
+    for (const target of ['/%c3%bc{', '/%C3%BC%7b/x']) assert.equal(asks(of, target), false, `${PathPrefix} ${target}`)
+    assert.ok(asks(of, '/%C3%BC'))
+  }
+})
+
+test('an allow of a prefix that ends in a dot allows no other path', () => {
+  const of = ruleset([{ Action: 'allow', HTTP: { PathPrefix: '/.' } }])
+  assert.deepEqual([asks(of, '/.well-known'), asks(of, '/admin'), asks(of, '/./admin')], [true, false, false])
+})
+
 test('readPath() bears any text, and leaves no dots, double slashes or encoded letters', () => {
   const random = seededRandom(5)
   const parts = ['/', '.', '..', '%2e', '%2F', '%25', '%5c', '\\', ';', 'a', '%61', '?', '%', '\u0000', '%41', '//']

@@ -64,7 +64,7 @@ export function pathConditions(http: HttpPermission, grants: boolean): PathCondi
   // A deny of `//` or `/a;` is about that spelling, and not about all of `/` or `/a`.
   const isAboutSpelling = !grants && /\/\/|[;\\]/.test(fullyDecoded(path))
   return {
-    literal: condition((same) => same),
+    literal: PathExact === '' ? { Prefix: path } : { Exact: path },
     exact: condition(exactReading),
     generous: condition(isAboutSpelling ? exactReading : generousReading),
   }
