@@ -100,6 +100,13 @@ test('the agent asks the health check of the application through its sidecar', a
   await until(dc1, 'curl -sS http://$CONSUL_HTTP_ADDR/v1/agent/checks', /http:\/\/10\.1\.0\.20:21500\/: 200 OK/)
 })
 
+test("Envoy closes connections to an exposed health check that come from another address than the agent's", async () => {
+  const from = (address: string) => dc1.try(`curl -sS --max-time 20 --interface ${address} http://${WEB}:21500/`)
+  assert.equal((await from(PLACES.dc1.host)).status, 0)
+  // curl's codes for an empty reply and for a reset.
+  assert.ok([52, 56].includes((await from(PLACES.dc1.wan)).status))
+})
+
 test('what is not in the mesh is called as ever, until the mesh is all that may be called', async () => {
   const elsewhere = asApplication(`curl -sS --max-time 5 http://${PLACES.dc1.host}:8500/v1/status/leader`)
   await until(web, elsewhere, /:8300/)
