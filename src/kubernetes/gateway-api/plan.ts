@@ -144,7 +144,11 @@ function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: Gat
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
   try {
-    const made = checked(gateway, entry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects), objects)
+    const made = checked(
+      gateway,
+      entry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects),
+      objects,
+    )
     return { ...plan, reason: 'Invalid', problem: undefined, entry: made }
   } catch (error) {
     return rejected('Invalid', messageOf(error))
