@@ -7,7 +7,7 @@ import { FilterWork } from './bexpr-work.ts'
 import { parseRegex, type RegexLimits, RegexProblem } from './re2-parse.ts'
 
 /** With its default of 8 MiB, C++ RE2 gives up at about 700,000 instructions. */
-const LIMITS: RegexLimits = { characters: 32_768, states: 50_000, byteStates: 650_000 }
+const LIMITS: RegexLimits = { characters: 16_384, states: 50_000, byteStates: 650_000 }
 
 /** Unicode classes of re2js that C++ RE2 lacks: properties, and scripts that are newer than its tables. */
 const UNKNOWN_TO_ENVOY = new Set(

@@ -65,8 +65,10 @@ export function parseRegex(pattern: string, { limits, work, whole = false, cache
 
 const STEPS_PER_PATTERN = 500
 const STEPS_PER_CHARACTER = 30
+/** The parser searches the rest of the pattern at some characters. */
+const SEARCHED_CHARACTERS_PER_STEP = 100
 const STEPS_PER_UNICODE_CLASS = 10_000
-const STEPS_PER_REPETITION = 40
+const STEPS_PER_REPETITION = 100
 const STEPS_PER_FOLDED_CHARACTER = 4
 /** The last code point that has another case. */
 const MAX_FOLDED = 0x1e943
@@ -76,7 +78,7 @@ const MAX_FOLDED = 0x1e943
  * repetitions, and case-insensitive ranges, which the parser folds one code point at a time.
  */
 function parseSteps(pattern: string): number {
-  let steps = STEPS_PER_PATTERN + pattern.length * STEPS_PER_CHARACTER
+  let steps = STEPS_PER_PATTERN + pattern.length * (STEPS_PER_CHARACTER + pattern.length / SEARCHED_CHARACTERS_PER_STEP)
   steps += (pattern.match(/\\p/gi)?.length ?? 0) * STEPS_PER_UNICODE_CLASS
   for (const [, count] of pattern.matchAll(/[{,](\d{1,4})(?=,?\})/g)) steps += Number(count) * STEPS_PER_REPETITION
   if (!/\(\?[msU]*i/.test(pattern)) return steps
@@ -133,8 +135,9 @@ function classByteStates(ranges: ArrayLike<number>): number {
     const [before = 0, first = 0, last = 0] = [ranges[at - 1], ranges[at], ranges[at + 1]]
     states += 2
     for (const bits of last < 0x80 ? [] : [6, 12, 18]) {
-      if (before >> bits !== first >> bits) states += 2
-      if (first >> bits !== last >> bits) states += 6
+      if (before >> bits !== first >> bits) states += 1
+      const crossed = (last >> bits) - (first >> bits)
+      if (crossed > 0) states += crossed === 1 ? 3 : 6
     }
   }
   return states

@@ -15,7 +15,7 @@ interface VariableForm {
 }
 
 const NONE = /^$/
-const HEADER = /^[\w:.-]+(?:\?[\w:.-]+)?$/
+const HEADER = /^:?[\w.-]+(?:\?:?[\w.-]+)?$/
 /** A `strftime` format without the specifier for a newline. */
 const TIME = /^(?!.*%[-_0^#]*[1-9]*[EO]?n)/
 /** Attributes and subscripts only: Envoy rejects an expression that does not parse, and Hanse has no parser for CEL. */

@@ -96,7 +96,7 @@ test('regexProblem() rejects what re2js accepts and an Envoy does not', () => {
   ]) {
     assert.match(regexProblem(pattern) ?? '', /not a valid RE2/, pattern)
   }
-  for (const pattern of ['\\\\p{Emoji}', '\\Q\\x{100}\\E', '[\\pL]{1,64}', 'é+', 'a{0}', 'ab|'.repeat(2000)]) {
+  for (const pattern of ['\\\\p{Emoji}', '\\Q\\x{100}\\E', '[\\pL]{1,255}', 'é+', 'a{0}', 'ab|'.repeat(2000)]) {
     assert.equal(regexProblem(pattern), undefined, pattern)
   }
 })
