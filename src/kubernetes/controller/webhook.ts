@@ -9,7 +9,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import { type Logger, messageOf } from '#base'
-import { configEntryName, type PemPair } from '#codec'
+import { type ConfigEntry, configEntryName, type PemPair } from '#codec'
+import { newEnvoyProblem } from '#mesh'
 import { LimitedLog, listenOn } from '#net'
 import {
   CUSTOM_RESOURCES,
@@ -68,7 +69,10 @@ export function refusalOf(
     return `${kind.kind} resource name must be "${kind.onlyName}"`
   }
   try {
-    const entry = configEntryName(entryOf(kind, object, datacenter))
+    const written = entryOf(kind, object, datacenter)
+    const problem = newEnvoyProblem(written, before ? validEntryOf(kind, before, datacenter) : undefined, datacenter)
+    if (problem !== undefined) return problem
+    const entry = configEntryName(written)
     const old = before ? writtenNameOf(kind, before, datacenter) : entry
     if (old === undefined || old === entry) return undefined
     // The old entry would stay in force, and no object would stand for it.
@@ -82,8 +86,13 @@ export function refusalOf(
 function writtenNameOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): string | undefined {
   // An earlier release may have accepted a spec that this one rejects.
   if (object.metadata.finalizers?.includes(FINALIZER)) return entryNameOf(kind, object)
+  const entry = validEntryOf(kind, object, datacenter)
+  return entry && configEntryName(entry)
+}
+
+function validEntryOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): ConfigEntry | undefined {
   try {
-    return configEntryName(entryOf(kind, object, datacenter))
+    return entryOf(kind, object, datacenter)
   } catch {
     return undefined
   }

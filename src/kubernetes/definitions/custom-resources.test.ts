@@ -93,6 +93,12 @@ test('refusalOf() names the field that is wrong, and a name that cannot be', () 
   assert.match(refused('Pod', 'x', {}) ?? '', /not known/)
 })
 
+test('refusalOf() rejects what Envoy would, unless the object had it before', () => {
+  const router = { metadata: { name: 'api' }, spec: { routes: [{ match: { http: { pathRegex: '*.php' } } }] } }
+  assert.match(refusalOf('ServiceRouter', router, 'dc1') ?? '', /PathRegex "\*.php" is not a valid RE2/)
+  assert.equal(refusalOf('ServiceRouter', router, 'dc1', router), undefined)
+})
+
 test('a rule for a namespace or partition that is not there is refused, and does not become one for all', () => {
   const refused = (place: object) => {
     const sources = [{ name: 'web', action: 'allow', ...place }]
