@@ -107,7 +107,9 @@ test('a required one closes the service, until it is right', async () => {
 test('access logs in a format that Envoy refuses leave all proxies as they are', async () => {
   const logs = (JSONFormat: string) =>
     write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, JSONFormat } })
-  await logs('{"path": "%NONSENSE%"}')
+  await assert.rejects(logs('{"path": "%NONSENSE%"}'), /unknown Envoy variable/)
+  // Only Envoy can parse an expression.
+  await logs('{"path": "%CEL(NONSENSE +)%"}')
   await logged(/NONSENSE/)
   await answers(/^200 from api$/)
   await intend('deny')

@@ -21,7 +21,7 @@ function configEntries(): object[] {
   const ca = createCertificateAuthority({ days: 3650, domain: 'consul' }, dependencies)
   const names = { commonName: 'shop.example.com', dnsNames: ['shop.example.com'], ipAddresses: [], uris: [] }
   const own = createCertificate({ ca, ...names, days: 3650, serverAuth: true, clientAuth: false }, dependencies)
-  const keys = Buffer.from(JSON.stringify({ keys: [] })).toString('base64')
+  const keys = Buffer.from(JSON.stringify({ keys: [{ kty: 'oct', alg: 'HS256', k: 'c2VjcmV0' }] })).toString('base64')
   return [
     { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http', nested: { a: [1, 'two', true] } } },
     { Kind: 'mesh', TransparentProxy: { MeshDestinationsOnly: true } },
