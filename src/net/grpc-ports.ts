@@ -21,6 +21,8 @@ const FIRST_CALL_MS = 15_000
 const MAX_CALLS = 5_000
 /** Calls at a time on one connection. */
 const MAX_CALLS_PER_CONNECTION = 100
+/** Requests of one connection that are still arriving: no token has been checked for them. */
+const MAX_INCOMPLETE_BYTES = 128 * 1024
 /** How long clients have at the end to take what was answered. */
 const DRAIN_LIMIT_MS = 500
 /** How long calls may take then that change something: as long as the store may take. */
@@ -99,7 +101,7 @@ export class GrpcPorts {
   async listen(address: GrpcAddress): Promise<{ readonly port: number }> {
     const server = createServer({ noDelay: true, keepAlive: true }, (socket) => this.#accept(socket, address.secure))
     await (address.socket ? listenOnSocket(server, address.socket) : listenOn(server, address))
-    server.on('error', (error) => this.#options.log.error('gRPC server failed', { error: messageOf(error) }))
+    server.on('error', (error) => this.#log.error('server', 'gRPC server failed', { error: messageOf(error) }))
     this.#servers.add(server)
     return listeningAddress(server) ?? address
   }
@@ -188,7 +190,7 @@ export class GrpcPorts {
     serveGrpc(socket, serve, {
       remote: { address: socket.remoteAddress ?? 'unix', port: socket.remotePort ?? 0 },
       streamed: services.streamed,
-      limits: { calls: MAX_CALLS_PER_CONNECTION },
+      limits: { calls: MAX_CALLS_PER_CONNECTION, incompleteBytes: MAX_INCOMPLETE_BYTES },
       ending: connection.signal,
       clock,
       log,

@@ -57,6 +57,8 @@ export interface GrpcCall {
   readonly message: Buffer
   /** The requests of a method that streams them, as they come, still encoded. */
   readonly messages: AsyncIterable<Buffer>
+  /** Has `check` called with the length of each of `messages` before it is received. An error that it throws ends them. */
+  onMessageLength?(check: (bytes: number) => void): void
   /** What the caller sent along under a name, such as its token; empty when there is none. */
   metadata(name: string): string
   /** Aborted when the caller has cancelled, or is gone. */
@@ -75,6 +77,8 @@ export interface GrpcLimits {
   /** Calls at a time on one connection: a datacenter's server asks for all of its proxies on one. */
   readonly calls: number
   readonly requestBytes: number
+  /** All requests of one connection that have not arrived whole yet, with their metadata. */
+  readonly incompleteBytes: number
   /** The largest of the messages of a method that streams its requests. */
   readonly streamedBytes: number
   /** How long a request may take to arrive as a whole. */
@@ -86,6 +90,7 @@ export interface GrpcLimits {
 export const GRPC_LIMITS: GrpcLimits = {
   calls: 4_096,
   requestBytes: 64 * 1024,
+  incompleteBytes: 16 * 1024 * 1024,
   streamedBytes: 4 * 1024 * 1024,
   requestTimeoutMs: 10_000,
   pingMs: 30_000,
@@ -93,6 +98,8 @@ export const GRPC_LIMITS: GrpcLimits = {
 
 /** Memory that HTTP/2 may hold for one connection before it refuses new calls, in MB. */
 const SESSION_MEMORY_MB = 64
+/** The metadata of one call, which stays in memory for as long as the call. */
+const MAX_HEADER_BYTES = 16 * 1024
 /** Each message has a prefix: whether it is compressed, and its length. */
 const PREFIX_BYTES = 5
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
@@ -125,6 +132,7 @@ class GrpcServing {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #session: ServerHttp2Session
+  #incompleteBytes = 0
 
   constructor(stream: Duplex, handler: GrpcHandler, options: GrpcServerOptions) {
     this.#handler = handler
@@ -134,7 +142,7 @@ class GrpcServing {
     this.#log = options.log ?? silentLogger
     const session = performServerHandshake(stream, {
       maxSessionMemory: SESSION_MEMORY_MB,
-      settings: { maxConcurrentStreams: this.#limits.calls },
+      settings: { maxConcurrentStreams: this.#limits.calls, maxHeaderListSize: MAX_HEADER_BYTES },
     })
     this.#session = session
     const from = options.remote.address
@@ -146,6 +154,7 @@ class GrpcServing {
     const { ending } = options
     if (!ending) return
     const onEnd = () => session.close()
+    if (ending.aborted) onEnd()
     ending.addEventListener('abort', onEnd, { once: true })
     session.once('close', () => ending.removeEventListener('abort', onEnd))
   }
@@ -172,17 +181,24 @@ class GrpcServing {
     stream.on('close', () => controller.abort(netError('RPC_CLIENT_GONE', { client: this.#options.remote.address })))
     const { ending } = this.#options
     const onEnd = () => controller.abort(ending?.reason)
+    if (ending?.aborted) onEnd()
     ending?.addEventListener('abort', onEnd, { once: true })
     stream.once('close', () => ending?.removeEventListener('abort', onEnd))
     this.#options.metrics?.count('hanse.grpc.calls')
     try {
       checkHeaders(headers)
       const isStreamed = this.#options.streamed?.has(path) ?? false
-      const message = isStreamed ? Buffer.alloc(0) : await this.#request(stream)
+      const message = isStreamed ? Buffer.alloc(0) : await this.#request(stream, headers)
+      let check: ((bytes: number) => void) | undefined
       const call: GrpcCall = {
         path,
         message,
-        messages: isStreamed ? messagesOf(stream, this.#limits.streamedBytes) : only(message),
+        messages: isStreamed
+          ? messagesOf(stream, this.#limits.streamedBytes, (bytes) => check?.(bytes))
+          : only(message),
+        onMessageLength: (given) => {
+          check = given
+        },
         metadata: (name) => headers[name]?.toString() ?? '',
         signal: controller.signal,
         remote: this.#options.remote,
@@ -204,19 +220,32 @@ class GrpcServing {
   }
 
   /** The one message of the request. @throws GrpcError */
-  async #request(stream: ServerHttp2Stream): Promise<Buffer> {
-    const { requestBytes, requestTimeoutMs } = this.#limits
+  async #request(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<Buffer> {
+    const { requestBytes, requestTimeoutMs, incompleteBytes } = this.#limits
+    let held = 0
+    const hold = (bytes: number) => {
+      held += bytes
+      this.#incompleteBytes += bytes
+      if (this.#incompleteBytes <= incompleteBytes) return
+      throw new GrpcError(
+        GRPC_STATUS.resourceExhausted,
+        `Incomplete requests are above the limit of ${incompleteBytes} bytes`,
+      )
+    }
     const received = new CollectedBytes()
     const timer = this.#clock.after(requestTimeoutMs, () => stream.close(constants.NGHTTP2_CANCEL))
     try {
+      hold(Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0))
       for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
         received.add(chunk)
         if (received.length > PREFIX_BYTES + requestBytes) {
           throw new GrpcError(GRPC_STATUS.resourceExhausted, `Request is above the limit of ${requestBytes} bytes`)
         }
+        hold(chunk.length)
       }
     } finally {
       timer.cancel()
+      this.#incompleteBytes -= held
     }
     return onlyMessage(received.bytes())
   }
@@ -238,12 +267,16 @@ async function* only(message: Buffer): AsyncGenerator<Buffer> {
  *
  * @throws GrpcError for one that is too large or compressed, or cut off
  */
-async function* messagesOf(stream: ServerHttp2Stream, maxBytes: number): AsyncGenerator<Buffer> {
+async function* messagesOf(
+  stream: ServerHttp2Stream,
+  maxBytes: number,
+  onLength: (bytes: number) => void,
+): AsyncGenerator<Buffer> {
   const received = new CollectedBytes()
   const chunks = stream.iterator({ destroyOnReturn: false })
   try {
     while (await receive(chunks, received)) {
-      while (hasMessage(received, maxBytes)) yield taken(received)
+      while (hasMessage(received, maxBytes, onLength)) yield taken(received)
     }
   } finally {
     await chunks.return?.()
@@ -259,12 +292,13 @@ async function receive(chunks: AsyncIterator<Buffer>, received: CollectedBytes):
 
 const lengthOf = (received: CollectedBytes): number => received.bytes().readUInt32BE(1)
 
-function hasMessage(received: CollectedBytes, maxBytes: number): boolean {
+function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes: number) => void): boolean {
   if (received.length < PREFIX_BYTES) return false
   const length = lengthOf(received)
   if (length > maxBytes) {
     throw new GrpcError(GRPC_STATUS.resourceExhausted, `Message is above the limit of ${maxBytes} bytes`)
   }
+  onLength(length)
   return received.length >= PREFIX_BYTES + length
 }
 
