@@ -13,10 +13,13 @@ export interface RulesetFollower {
   readonly node: string
   readonly sinceMs: number
   readonly ruleset: ProxyRuleset
+  /** An Envoy is connected only for as long as it has a stream, whatever is listed here. */
+  readonly isEnvoy: boolean
 }
 
 interface Follower extends RulesetFollower {
   ruleset: ProxyRuleset
+  isEnvoy: boolean
   questions: number
   timer: Timer | undefined
 }
@@ -34,11 +37,20 @@ export class Following {
   }
 
   /** A proxy has a ruleset, and waits for the next. @returns what to call when its question is over */
-  waits(id: string, node: string, ruleset: ProxyRuleset): () => void {
+  waits(id: string, node: string, ruleset: ProxyRuleset, isEnvoy = false): () => void {
     const key = keyOf(id, node)
     const known = this.#followers.get(key)
-    const follower = known ?? { id, node, sinceMs: this.#clock.wallMs(), ruleset, questions: 0, timer: undefined }
+    const follower = known ?? {
+      id,
+      node,
+      sinceMs: this.#clock.wallMs(),
+      ruleset,
+      isEnvoy,
+      questions: 0,
+      timer: undefined,
+    }
     follower.ruleset = ruleset
+    follower.isEnvoy = isEnvoy
     follower.questions++
     follower.timer?.cancel()
     this.#followers.set(key, follower)

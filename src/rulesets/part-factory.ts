@@ -66,8 +66,8 @@ class CommonAnswer<R> implements FollowedPart<R> {
     return this.#use.part.get() as Promise<R>
   }
 
-  soon(): Promise<R | undefined> {
-    return this.#use.part.soon() as Promise<R | undefined>
+  soon(patienceMs?: number): Promise<R | undefined> {
+    return this.#use.part.soon(patienceMs) as Promise<R | undefined>
   }
 
   end(): void {

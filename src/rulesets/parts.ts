@@ -15,6 +15,8 @@ const RETRY: BackoffLimits = { minMs: 500, maxMs: 10_000 }
 const UNCHANGED_PAUSE_MS = 1_000
 /** How long a ruleset waits for what it can do without at first. */
 const PATIENCE_MS = 5_000
+/** The same for what another datacenter has to answer. It may be silent, and intentions wait with the ruleset. */
+export const REMOTE_PATIENCE_MS = 400
 
 type Inputs = readonly unknown[]
 
@@ -90,7 +92,7 @@ export interface FollowedPart<T> extends Endable {
   /** The last answer, once the question has been answered or has failed. @throws why there is no answer at all */
   get(): Promise<T>
   /** The last answer; undefined where there is none after a moment. The first one is told as a change then. */
-  soon(): Promise<T | undefined>
+  soon(patienceMs?: number): Promise<T | undefined>
 }
 
 /** A question that is followed from the beginning to the end. */
@@ -130,9 +132,9 @@ export class FollowedQuestion<T> implements FollowedPart<T> {
     return this.#answer.value
   }
 
-  async soon(): Promise<T | undefined> {
+  async soon(patienceMs = PATIENCE_MS): Promise<T | undefined> {
     if (!this.#isAnswered) {
-      this.#patience ??= sleep(this.#clock, PATIENCE_MS)
+      this.#patience ??= sleep(this.#clock, patienceMs)
       await Promise.race([this.#first.promise, this.#patience])
       this.#isAnswered = true
     }

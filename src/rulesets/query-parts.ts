@@ -1,21 +1,33 @@
 /**
  * Follows the prepared queries that are upstreams of one sidecar. They cannot be waited for: each is asked again and again.
  */
-import { sleep } from '#base'
+import { HanseError, sleep } from '#base'
 import { PreparedQueryExecuteRequest, type PreparedQueryExecuteResponse, QuerySource } from '#codec'
 import { preparedQuery } from '#endpoints'
 import { type BuiltUpstream, buildQueryUpstream, queriedUpstreams, type UpstreamContext } from '#mesh'
 import type { PartFactory } from './part-factory.ts'
-import { type FollowedPart, NamedParts } from './parts.ts'
+import { type FollowedPart, NamedParts, REMOTE_PATIENCE_MS } from './parts.ts'
 
 /** The time between two questions. */
 const ASK_AGAIN_MS = 10_000
+/** How long an empty result of a failover counts as no result at first: a server that has just started reaches no datacenter yet. */
+const FAILOVER_GRACE_MS = 15_000
+/** The query does not exist, or the token may not execute it. */
+const FINAL_STATUSES: ReadonlySet<number> = new Set([403, 404])
+
+/** A query that is executed again and again. */
+interface FollowedQuery {
+  readonly part: FollowedPart<PreparedQueryExecuteResponse>
+  /** Whether it has failed in a way that says that there are no instances. */
+  isFinal: boolean
+  end(): void
+}
 
 /** The queries of one sidecar. */
 export class QueryParts {
   readonly #factory: PartFactory
   /** By datacenter and name. */
-  readonly #answers = new NamedParts<FollowedPart<PreparedQueryExecuteResponse>>()
+  readonly #answers = new NamedParts<FollowedQuery>()
 
   constructor(factory: PartFactory) {
     this.#factory = factory
@@ -30,8 +42,10 @@ export class QueryParts {
     this.#answers.keepOnly(wanted.map(({ key }) => key))
     return Promise.all(
       wanted.map(async ({ upstream, datacenter, key }) => {
-        const part = this.#answers.of(key, () => this.#follow(upstream.DestinationName, datacenter, node))
-        return buildQueryUpstream(context, upstream, await part.get().catch(() => undefined))
+        const query = this.#answers.of(key, () => this.#follow(upstream.DestinationName, datacenter, node))
+        // Even a query of this datacenter may fail over to a silent one.
+        const found = await query.part.soon(REMOTE_PATIENCE_MS)
+        return buildQueryUpstream(context, upstream, found, !found && !query.isFinal)
       }),
     )
   }
@@ -41,17 +55,26 @@ export class QueryParts {
     this.#answers.end()
   }
 
-  #follow(name: string, Datacenter: string, node: string): FollowedPart<PreparedQueryExecuteResponse> {
+  #follow(name: string, Datacenter: string, node: string): FollowedQuery {
     const { here, dependencies } = this.#factory
     const Agent = QuerySource.of({ Datacenter: here.datacenter, Node: node })
     const args = PreparedQueryExecuteRequest.of({ Datacenter, QueryIDOrName: name, Connect: true, Agent })
     let last: { readonly value: PreparedQueryExecuteResponse; readonly index: number } | undefined
-    return this.#factory.follow(`prepared query ${name}`, async (minIndex, signal) => {
+    const doubtUntilMs = dependencies.clock.nowMs() + FAILOVER_GRACE_MS
+    const part = this.#factory.follow(`prepared query ${name}`, async (minIndex, signal) => {
       if (minIndex > 0) await sleep(dependencies.clock, ASK_AGAIN_MS, signal)
-      const value = await this.#factory.call(preparedQuery.execute, args, signal)
+      const value = await this.#factory.call(preparedQuery.execute, args, signal).catch((error: unknown) => {
+        query.isFinal = error instanceof HanseError && FINAL_STATUSES.has(error.status)
+        throw error
+      })
+      if (!last && value.Failovers > 0 && !value.Nodes?.length && dependencies.clock.nowMs() < doubtUntilMs) {
+        throw new Error('no datacenter of its failover has returned an instance yet')
+      }
       if (!last || told(last.value) !== told(value)) last = { value, index: (last?.index ?? 0) + 1 }
       return last
     })
+    const query: FollowedQuery = { part, isFinal: false, end: () => part.end() }
+    return query
   }
 }
 

@@ -8,7 +8,7 @@
 import { aborted, sleep, type Timer } from '#base'
 import { Node, NodeService } from '#codec'
 import { type Rights, requireServiceWrite } from '#endpoints'
-import { meshError } from '#mesh'
+import { meshError, type ProxyRuleset } from '#mesh'
 import type { Reading, ServiceInstance } from '#state'
 import type { RulesetDependencies, RulesetServer } from './dependencies.ts'
 import { Following, type RulesetFollower } from './following.ts'
@@ -19,6 +19,8 @@ import { rulesetCommons } from './part-factory.ts'
 const SETTLE_MS = 10
 /** For how long a ruleset is kept up to date that nobody asks for. */
 const IDLE_MS = 30_000
+/** How long the first ruleset of a built-in proxy waits for endpoints that are not known yet. */
+const PENDING_MS = 3_000
 /** Most rulesets that are kept while nobody asks for them. */
 const MAX_IDLE = 1_000
 
@@ -31,6 +33,8 @@ export type ProxyName = NamedProxy | { readonly meshGateway: string }
 export interface RulesetAsker {
   readonly signal: AbortSignal
   readonly token: string
+  /** Whether the ruleset is for an xDS stream. */
+  readonly isEnvoy?: boolean
 }
 
 /** How a ruleset is asked for. */
@@ -38,6 +42,8 @@ export interface RulesetOptions extends RulesetAsker {
   /** Whether the proxy has a ruleset already: the answer waits until there is another. */
   readonly isKnown: (answer: RulesetAnswer) => boolean
   readonly waitMs: number
+  /** Whether the proxy may have no endpoints to keep, so that it should wait a moment for those that are not known yet. */
+  readonly isFirst?: boolean
 }
 
 interface AskedRuleset {
@@ -45,6 +51,9 @@ interface AskedRuleset {
   readonly ruleset: KeptRuleset
   askers: number
 }
+
+const hasPending = (ruleset: ProxyRuleset): boolean =>
+  'Clusters' in ruleset && ruleset.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
 
 /** Gives the proxies of the catalog their rulesets. */
 export class Rulesets {
@@ -74,12 +83,13 @@ export class Rulesets {
    * @throws UNKNOWN_PROXY; PERMISSION_DENIED, ACL_NOT_FOUND for who may not write a sidecar's service, or read a gateway's;
    *   CA_NOT_READY while there is no authority; RULESET_INCOMPLETE for what is no proxy
    */
-  async get(name: ProxyName, { isKnown, waitMs, ...asker }: RulesetOptions): Promise<RulesetAnswer> {
+  async get(name: ProxyName, { isKnown, waitMs, isFirst = false, ...asker }: RulesetOptions): Promise<RulesetAnswer> {
     const { clock } = this.#dependencies
-    const deadline = clock.nowMs() + waitMs
+    const deadline = clock.nowMs() + (isFirst ? PENDING_MS : waitMs)
     const leftMs = () => deadline - clock.nowMs()
     for await (const answer of this.follow(name, asker, leftMs)) {
-      if (!isKnown(answer) || leftMs() <= 0 || asker.signal.aborted) return answer
+      const waits = isFirst ? hasPending(answer.ruleset) : isKnown(answer)
+      if (!waits || leftMs() <= 0 || asker.signal.aborted) return answer
     }
     throw asker.signal.reason
   }
@@ -93,7 +103,7 @@ export class Rulesets {
    */
   async *follow(
     name: ProxyName,
-    { signal, token }: RulesetAsker,
+    { signal, token, isEnvoy }: RulesetAsker,
     waitMs: () => number,
   ): AsyncGenerator<RulesetAnswer, void> {
     const { clock, endpoints } = this.#dependencies
@@ -111,7 +121,7 @@ export class Rulesets {
         ends.push(endpoints.onRightsChange(token, onChange), this.#follows(proxy))
         yield answer
         if (signal.aborted) return
-        ends.push(this.#following.waits(proxy.service.ID, proxy.node.Node, answer.ruleset))
+        ends.push(this.#following.waits(proxy.service.ID, proxy.node.Node, answer.ruleset, isEnvoy))
         const timer = clock.after(waitMs(), onChange)
         signal.addEventListener('abort', onChange, { once: true })
         ends.push(
@@ -123,6 +133,22 @@ export class Rulesets {
         for (const end of ends) end()
       }
       await sleep(clock, SETTLE_MS)
+    }
+  }
+
+  /**
+   * Identifies the holder of a token that could be a proxy's, before it is known which proxy is asking.
+   *
+   * @returns the token's accessor; empty for anonymous clients that may write services; undefined for a token that may write none
+   */
+  async writerOf(token: string): Promise<string | undefined> {
+    try {
+      const { allows, authenticated, accessor } = await this.#dependencies.endpoints.rightsOf(token)
+      if (!allows.serviceWriteAny()) return undefined
+      return authenticated ? accessor : ''
+    } catch {
+      // follow() reports why the token cannot be resolved.
+      return undefined
     }
   }
 

@@ -32,10 +32,12 @@ import {
   upstreamOf,
 } from '#mesh'
 import type { ChainPart, PartFactory } from './part-factory.ts'
-import { DerivedPart, type FollowedPart, NamedParts, type TablePart } from './parts.ts'
+import { DerivedPart, type FollowedPart, NamedParts, REMOTE_PATIENCE_MS, type TablePart } from './parts.ts'
 
 /** An empty list that is always the same object, so that what is made from it is not made again. */
 const NONE: readonly CheckServiceNode[] = []
+/** In place of instances that are not known yet. */
+const PENDING: readonly CheckServiceNode[] = []
 
 /** Targets with the same name have the same instances. */
 const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
@@ -93,7 +95,9 @@ export class UpstreamParts {
       const upstream = this.#upstreams
         .of(question.listener.Name, () => new DerivedPart())
         .get([question, chain], () => upstreamOf(question, chain))
-      const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter }
+      const isPending = (target: DiscoveryTarget) =>
+        gatewayOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
+      const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
       return { upstream, ...led.get([chain, ...inputs], () => ledTo(question, chain, sources)) }
     })
   }
@@ -104,7 +108,7 @@ export class UpstreamParts {
   }
 
   /**
-   * The instances of all targets that are reached without a gateway. A target of which nothing is known yet has none: its datacenter may
+   * The instances of all targets that are reached without a gateway. A target of which nothing is known yet is PENDING: its datacenter may
    * be silent, and what intentions say must not wait for that.
    */
   async #instancesOf(
@@ -128,8 +132,8 @@ export class UpstreamParts {
         const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
         return this.#factory.read(health.serviceNodes, args)
       })
-      const found = await part.soon()
-      return [name, found?.Nodes ?? NONE] as const
+      const found = await part.soon(target.Datacenter === datacenter ? undefined : REMOTE_PATIENCE_MS)
+      return [name, found ? (found.Nodes ?? NONE) : PENDING] as const
     })
     return new Map(await Promise.all(asked))
   }

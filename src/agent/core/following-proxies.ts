@@ -35,7 +35,7 @@ export class FollowingProxies {
       followers.delete(keyOf(proxy))
       return { ...proxy, dataPlane: 'envoy' as const, told: () => follower && toldOf(follower.ruleset) }
     })
-    return [...connected, ...[...followers.values()].map(builtIn)]
+    return [...connected, ...[...followers.values()].filter(({ isEnvoy }) => !isEnvoy).map(builtIn)]
   }
 }
 

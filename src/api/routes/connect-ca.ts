@@ -96,6 +96,7 @@ function rulesetHandler(context: RouteContext, agent: AgentPort): Handler {
       isGateway ? { meshGateway: rest } : { id: rest, node: query.get('node') || undefined },
       {
         isKnown: ({ hash }) => hash === query.get('hash'),
+        isFirst: !query.get('hash'),
         token,
         signal,
         waitMs: context.endpoints.cappedWaitMs(MaxQueryTime),

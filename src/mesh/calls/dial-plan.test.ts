@@ -27,6 +27,7 @@ const target = (TargetID: string, ...Endpoints: RulesetEndpoint[]): RulesetTarge
   SNI: TargetID,
   SpiffeIDs: [],
   Gateway: 'none',
+  Pending: false,
   ConnectTimeoutMs: 5000,
   Endpoints,
 })

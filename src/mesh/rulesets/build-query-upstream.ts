@@ -26,11 +26,13 @@ export const queriedUpstreams = ({ proxy }: UpstreamContext): readonly ReturnTyp
  * Builds one such upstream, frozen.
  *
  * @param found - undefined while the query has no answer
+ * @param Pending - whether an answer is still expected; a query that does not exist has none
  */
 export function buildQueryUpstream(
   { datacenter: here, trustDomain }: UpstreamContext,
   upstream: ReturnType<typeof Upstream.of>,
   found: PreparedQueryExecuteResponse | undefined,
+  Pending = false,
 ): BuiltUpstream {
   const { DestinationName: name, Config: config } = upstream
   const datacenter = upstream.Datacenter || here
@@ -44,7 +46,9 @@ export function buildQueryUpstream(
   const Endpoints = instanceEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
     .map((each) => ({ ...each, Healthy: true }))
     .sort((a, b) => (a.Address < b.Address ? -1 : a.Address > b.Address ? 1 : a.Port - b.Port))
-  const SpiffeIDs = found ? [serviceSpiffeId(trustDomain, where, found.Service)] : []
+  // Endpoints may reach Envoy before the cluster with the real identity does, and an empty list would accept any.
+  const service = found?.Service ?? (Pending ? ID : undefined)
+  const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
   const target = { Name, TargetID: ID, Datacenter: where, SNI: Name, SpiffeIDs, Gateway: 'none' as const }
   const node = `resolver:${ID}`
   const Resolver = DiscoveryResolver.of({ ConnectTimeout: ConnectTimeoutMs * NS_PER_MS, Default: true, Target: ID })
@@ -65,7 +69,7 @@ export function buildQueryUpstream(
       Limits: limitsOf(Config),
       Config,
     },
-    clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints }] }],
+    clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],
     // A query is called at its listener only.
     addresses: () => ({ shared: [], own: [] }),
   })

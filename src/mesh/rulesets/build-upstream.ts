@@ -8,7 +8,7 @@ import type { CompiledDiscoveryChain } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { leadsToPort } from '../named-ports.ts'
 import { plainObject, spelledAlike } from '../plain.ts'
-import { clusterNames, clustersOf, splitsOf } from './clusters.ts'
+import { clusterNames, clustersOf, splitsOf, type TargetSources } from './clusters.ts'
 import { addressesOf, type EndpointSources, type InstanceAddresses } from './endpoints.ts'
 import type { RulesetCluster, RulesetUpstream, UpstreamLimits } from './ruleset.ts'
 import type { UpstreamQuestion } from './upstreams.ts'
@@ -70,7 +70,7 @@ export const chainQuestion = ({ name, port, datacenter, chain, isOptional }: Ups
 export function ledTo(
   { name, port, datacenter, chain: { trustDomain } }: ChainQuestion,
   chain: CompiledDiscoveryChain,
-  sources: EndpointSources,
+  sources: TargetSources,
 ): LedTo {
   const instances: EndpointSources['instances'] = (target) => {
     const all = sources.instances(target)

@@ -14,11 +14,16 @@ const NS_PER_MS = 1e6
 
 type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
 
+/** The sources of endpoints, some of which may not have answered yet. */
+export interface TargetSources extends EndpointSources {
+  readonly isPending?: (target: DiscoveryTarget) => boolean
+}
+
 /** Clusters by resolver node. */
 export function clustersOf(
   chain: CompiledDiscoveryChain,
   trustDomain: string,
-  sources: EndpointSources,
+  sources: TargetSources,
 ): Map<string, RulesetCluster> {
   const clusters = new Map<string, RulesetCluster>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
@@ -49,7 +54,7 @@ function clusterOf(
   chain: CompiledDiscoveryChain,
   { Resolver }: DiscoveryGraphNode,
   trustDomain: string,
-  sources: EndpointSources,
+  sources: TargetSources,
 ): RulesetCluster | undefined {
   if (Resolver === null) return undefined
   const targets = targetsOf(chain, Resolver)
@@ -71,7 +76,7 @@ function rulesetTarget(
   Name: string,
   target: DiscoveryTarget,
   trustDomain: string,
-  sources: EndpointSources,
+  sources: TargetSources,
 ): Omit<RulesetTarget, 'ConnectTimeoutMs'> {
   return {
     Name,
@@ -82,6 +87,7 @@ function rulesetTarget(
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
     Gateway: gatewayOf(target, sources.datacenter),
     Endpoints: target.Peer === '' ? endpointsOf(target, sources) : [],
+    Pending: sources.isPending?.(target) ?? false,
   }
 }
 

@@ -250,6 +250,8 @@ export interface RulesetTarget {
   readonly Gateway: 'none' | 'local' | 'remote'
   readonly ConnectTimeoutMs: number
   readonly Endpoints: readonly RulesetEndpoint[]
+  /** Whether the server does not know the endpoints yet. A proxy keeps those that it has, with their identities. */
+  readonly Pending: boolean
 }
 
 /** An instance of the target, or a mesh gateway on the way to it. */

@@ -90,6 +90,7 @@ const Target: Struct<ruleset.RulesetTarget> = struct('RulesetTarget', {
   Gateway: word('none', 'local', 'remote'),
   ConnectTimeoutMs: number,
   Endpoints: items(Endpoint),
+  Pending: bool,
 })
 const Cluster: Struct<ruleset.RulesetCluster> = struct('RulesetCluster', {
   Name: string,

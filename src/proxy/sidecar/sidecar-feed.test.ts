@@ -9,7 +9,7 @@ import { ManualClock, seededRandom, silentLogger } from '#base'
 import { HttpClient } from '#client'
 import { SidecarRuleset } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type Follower, followRuleset } from './sidecar-feed.ts'
+import { type Follower, followRuleset, withKnownEndpoints } from './sidecar-feed.ts'
 import { LOOPBACK, listening, rulesetOf } from './sidecar-fixture.ts'
 
 test('followRuleset() closes the sidecar a minute after its rights were taken, and opens it when it has them again', async () => {
@@ -56,4 +56,21 @@ test('followRuleset() closes the sidecar a minute after its rights were taken, a
   client.close()
   server.closeAllConnections()
   await once(server.close(), 'close')
+})
+
+test('a sidecar keeps the endpoints that its server does not know yet, and loses those that are gone', () => {
+  const before = rulesetOf({ service: 'web', port: 1, upstream: { port: 2, to: 3, identity: 'api' } })
+  const emptied = (Pending: boolean): SidecarRuleset => ({
+    ...before,
+    Clusters: before.Clusters.map((cluster) => ({
+      ...cluster,
+      Targets: cluster.Targets.map((target) => ({ ...target, Endpoints: [], SpiffeIDs: [], Pending })),
+    })),
+  })
+  const reached = ({ Clusters }: SidecarRuleset) =>
+    Clusters.flatMap(({ Targets }) => Targets).map(({ Endpoints, SpiffeIDs }) => [Endpoints[0]?.Port, SpiffeIDs])
+  const kept = withKnownEndpoints(emptied(true), before)
+  assert.deepEqual(reached(kept), [[3, ['api']]])
+  assert.deepEqual(reached(withKnownEndpoints(emptied(true), kept)), [[3, ['api']]])
+  assert.deepEqual(reached(withKnownEndpoints(emptied(false), kept)), [[undefined, []]])
 })

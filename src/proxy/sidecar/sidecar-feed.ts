@@ -3,7 +3,7 @@
  */
 import { type BackoffLimits, type Clock, HanseError, type Logger, messageOf, type Random } from '#base'
 import { follow, type HttpClient, segment, valuesOf } from '#client'
-import { SidecarRuleset } from '#mesh'
+import { type RulesetTarget, SidecarRuleset } from '#mesh'
 import { proxyError } from '../errors.ts'
 import { refuseForeign } from '../foreign-server.ts'
 import { type Grace, RulesetExpiry } from './ruleset-expiry.ts'
@@ -51,19 +51,19 @@ export async function followRuleset(
   const { client, log } = dependencies
   const question = questionOf(proxyId)
   const expiry = new RulesetExpiry(graceMs, dependencies, () => follower.close())
-  let isTold = false
+  let last: SidecarRuleset | undefined
   await follow(() => valuesOf(client, question, { by: 'hash', wait: WAIT }, dependencies), {
     ...dependencies,
     retry: RETRY,
     onAnswer: async (ruleset) => {
-      isTold = true
+      last = last ? withKnownEndpoints(ruleset, last) : ruleset
       expiry.renewed()
-      await follower.apply(ruleset).catch((error: unknown) => {
+      await follower.apply(last).catch((error: unknown) => {
         throw proxyError('SIDECAR_NOT_IN_FORCE', { reason: messageOf(error) }, error)
       })
     },
     onFailure: (error) => {
-      if (!isTold) refuseForeign(error)
+      if (!last) refuseForeign(error)
       // Rules that cannot be applied, because of a port that is taken for example, are current all the same.
       if (proxyError.is(error, 'SIDECAR_NOT_IN_FORCE')) log.error(messageOf(error))
       else expiry.failed(isRefusal(error) ? 'refused' : 'unreachable', messageOf(error))
@@ -71,6 +71,19 @@ export async function followRuleset(
     onRecovery: () => log.info('the rules of the agent are in force'),
   })
   expiry.stop()
+}
+
+/** Targets whose endpoints the server does not know yet, as after its restart, keep those of the ruleset before. */
+export function withKnownEndpoints(ruleset: SidecarRuleset, before: SidecarRuleset): SidecarRuleset {
+  if (!ruleset.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return ruleset
+  // The name of a target changes when a failover is added.
+  const keyOf = ({ TargetID, SNI, Gateway }: RulesetTarget) => `${TargetID} ${SNI} ${Gateway}`
+  const known = new Map(before.Clusters.flatMap(({ Targets }) => Targets.map((each) => [keyOf(each), each])))
+  const kept = (target: RulesetTarget): RulesetTarget => {
+    const { Endpoints, SpiffeIDs, Datacenter } = (target.Pending && known.get(keyOf(target))) || target
+    return { ...target, Endpoints, SpiffeIDs, Datacenter }
+  }
+  return { ...ruleset, Clusters: ruleset.Clusters.map((each) => ({ ...each, Targets: each.Targets.map(kept) })) }
 }
 
 /** The ruleset of this moment. @throws the agent's refusal */
