@@ -6,6 +6,7 @@
  */
 import {
   type DescMessage,
+  fromBinary,
   fromJson,
   type JsonValue,
   type Message as MessageOfLibrary,
@@ -57,6 +58,11 @@ export class MessageWriter {
   /** @throws XDS_MESSAGE_INVALID for a field or a value that the message does not have */
   bytes<N extends MessageName>(name: N, message: Message<N>): Uint8Array {
     return this.#with(name, (schema) => this.#writer.bytes(schema, message))
+  }
+
+  /** The reverse of bytes(). Equal messages give equal JSON. @throws XDS_MESSAGE_INVALID */
+  decoded<N extends MessageName>(name: N, bytes: Uint8Array): Message<N> {
+    return this.#with(name, (schema) => this.#written<N>(schema, fromBinary(schema, bytes)))
   }
 
   /**

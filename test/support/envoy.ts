@@ -91,7 +91,11 @@ export async function startEnvoy(
     datacenter,
     binary = ENVOY,
     ...proxy
-  }: Registered & { readonly folder: string; readonly datacenter: Datacenter; readonly binary?: string },
+  }: Registered & {
+    readonly folder: string
+    readonly datacenter: { readonly name: string; readonly ports: Pick<Datacenter['ports'], 'grpc'> }
+    readonly binary?: string
+  },
 ): Promise<Envoy> {
   const { id } = proxy
   const [port = 0] = await freePorts(1)

@@ -5,26 +5,33 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import type { ResourceKind } from '../resources/kinds.ts'
-import { DeltaStream } from './delta-stream.ts'
+import { DeltaStream, PENDING_MS, STALL_MS, WARMING_MS } from './delta-stream.ts'
 import { CHILD_KIND } from './encoder.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources } from './exchange.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Treatment } from './exchange.ts'
+import { FAILING_CLOSED } from './treatment.ts'
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 
-/** Resources as `name:version`, a listener with the routes that it asks for behind `>`. */
+/** Resources as `name:version`, with the routes that a listener asks for behind `>`, and the clusters that it names behind `@`. `!` first: it enforces intentions. */
 function resources(told: Readonly<Partial<Record<ResourceKind, readonly string[]>>>): EncodedResources {
   const of = (kind: ResourceKind) =>
     new Map(
       (told[kind] ?? []).map((text) => {
-        const [own = '', ...children] = text.split('>')
+        const [head = '', ...clusters] = text.replace('!', '').split('@')
+        const [own = '', ...children] = head.split('>')
         const [name = '', version = '1'] = own.split(':')
-        const below = kind === 'clusters' ? [name] : children
-        return [name, { name, version, bytes: new Uint8Array(), children: below }] as const
+        const below = kind === 'clusters' && clusters.length === 0 && !name.startsWith('dns') ? [name] : children
+        return [
+          name,
+          { name, version, bytes: new Uint8Array(), children: below, clusters, enforces: text.startsWith('!') },
+        ] as const
       }),
     )
   const [secrets, clusters, endpoints, listeners, routes] = KINDS.map(of)
   return { secrets: secrets!, clusters: clusters!, endpoints: endpoints!, listeners: listeners!, routes: routes! }
 }
+
+const KEEPING: Treatment = { ...FAILING_CLOSED, failsClosed: () => false }
 
 const asks = (kind: ResourceKind, change: Partial<DeltaRequest> = {}): DeltaRequest => ({
   kind,
@@ -55,7 +62,7 @@ test('a start goes as Envoy asks, and what refers to clusters waits until those 
   const stream = new DeltaStream()
   stream.request(asks('clusters'))
   assert.deepEqual(stream.next(), [], 'nothing is known yet')
-  stream.update(resources({ clusters: ['api'], endpoints: ['api'], listeners: ['in>r'], routes: ['r'] }))
+  stream.update(resources({ clusters: ['api'], endpoints: ['api'], listeners: ['in>r@api'], routes: ['r'] }))
   const [clusters] = stream.next()
   assert.deepEqual(said([clusters!]), ['clusters +api:1'])
   assert.equal(clusters!.nonce, '00000001')
@@ -75,9 +82,9 @@ test('what is gone is taken away after all that referred to it', () => {
   const stream = new DeltaStream()
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
   stream.request(asks('endpoints', { subscribe: ['old'] }))
-  stream.update(resources({ clusters: ['old'], endpoints: ['old'], listeners: ['a'] }))
+  stream.update(resources({ clusters: ['old'], endpoints: ['old'], listeners: ['a@old'] }))
   taking(stream)
-  stream.update(resources({ clusters: ['new'], endpoints: ['new'], listeners: ['b'] }))
+  stream.update(resources({ clusters: ['new'], endpoints: ['new'], listeners: ['b@new'] }))
   assert.deepEqual(taking(stream), ['clusters +new:1', 'listeners +b:1 -a', 'endpoints -old', 'clusters -old'])
 })
 
@@ -156,8 +163,9 @@ test('what Envoy refused is tried again when somebody asks for it, and it keeps 
   stream.retry()
   assert.deepEqual(telling(stream, ['in:1']), {
     answers: ['clusters +a:1', 'listeners +in:1', 'listeners +in:2'],
-    refusals: ['listeners in: bad'],
+    refusals: [],
   })
+  assert.deepEqual(stream.refusals, [{ kind: 'listeners', names: ['in'], reason: 'bad' }], 'it is no news, and stays')
   stream.retry()
   assert.deepEqual(taking(stream), ['listeners +in:1'])
   assert.deepEqual(stream.refusals, [])
@@ -166,9 +174,9 @@ test('what Envoy refused is tried again when somebody asks for it, and it keeps 
 test('a listener that decides about nobody stays as it was where Envoy refuses another', () => {
   const stream = new DeltaStream()
   stream.request(asks('listeners'))
-  stream.update(resources({ listeners: ['in'] }), undefined, false)
+  stream.update(resources({ listeners: ['in'] }), undefined, KEEPING)
   taking(stream)
-  stream.update(resources({ listeners: ['in:2'] }), undefined, false)
+  stream.update(resources({ listeners: ['in:2'] }), undefined, KEEPING)
   assert.deepEqual(telling(stream, ['in:2']), { answers: ['listeners +in:2'], refusals: ['listeners in: bad'] })
 })
 
@@ -201,6 +209,99 @@ test('a name that is asked for again is told again, one that is not asked for is
   assert.deepEqual(taking(stream), [])
   stream.request(asks('secrets', { subscribe: ['leaf'] }))
   assert.deepEqual(taking(stream), ['secrets +leaf:1'])
+})
+
+type Told = Parameters<typeof resources>[0]
+
+/** A stream whose Envoy has ACKed some resources, and subscribes to all their endpoints and routes. */
+function started(told: Told, treatment?: Treatment): DeltaStream {
+  const stream = new DeltaStream()
+  const all = resources(told)
+  for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
+  for (const kind of ['endpoints', 'routes'] as const) {
+    if (all[kind].size > 0) stream.request(asks(kind, { subscribe: [...all[kind].keys()] }))
+  }
+  stream.update(all, undefined, treatment)
+  taking(stream)
+  return stream
+}
+
+/** What is sent at a time. Envoy ACKs all but clusters, as it does while one warms. */
+function whileWarming(stream: DeltaStream, nowMs: number): string[] {
+  const responses = stream.next(nowMs)
+  for (const { kind, nonce } of responses) if (kind !== 'clusters') stream.request(asks(kind, { responseNonce: nonce }))
+  return responses.length === 0 ? [] : [...said(responses), ...whileWarming(stream, nowMs)]
+}
+
+test('intentions do not wait for a cluster that they do not name, and briefly for one that they do', () => {
+  const stream = started({ clusters: ['app'], listeners: ['!in@app', '!gateway@app', 'out@app'] })
+  stream.update(resources({ clusters: ['app', 'dns'], listeners: ['!in:2@app', '!gateway:2@dns', 'out:2@dns'] }))
+  assert.deepEqual(whileWarming(stream, 0), ['clusters +dns:1', 'listeners +in:2'])
+  assert.equal(stream.hasTaken('listeners', 'in'), false)
+  assert.equal(stream.wakeMs, STALL_MS)
+  assert.deepEqual(whileWarming(stream, STALL_MS), ['listeners +gateway:2'])
+  assert.equal(stream.hasTaken('listeners', 'in'), true)
+  assert.equal(stream.wakeMs, WARMING_MS)
+  assert.deepEqual(whileWarming(stream, WARMING_MS), ['listeners +out:2'])
+})
+
+test('other clusters and routes go on changing while a cluster of DNS warms in place of one that works', () => {
+  const stream = started({ clusters: ['dns', 'api'], routes: ['shared@dns'] })
+  stream.update(resources({ clusters: ['dns:2', 'api'], routes: ['shared@dns'] }))
+  assert.deepEqual(whileWarming(stream, 0), ['clusters +dns:2'])
+  stream.update(resources({ clusters: ['dns:2', 'api:2'], routes: ['shared:2@dns'] }))
+  assert.deepEqual(whileWarming(stream, 1), [])
+  assert.deepEqual(whileWarming(stream, STALL_MS), ['clusters +api:2', 'routes +shared:2'])
+})
+
+test('a subscription to a name that is gone gets one response, though clusters are not ACKed', () => {
+  const stream = started({})
+  stream.update(resources({ clusters: ['brief'], endpoints: ['brief'] }))
+  whileWarming(stream, 0)
+  stream.update(resources({}))
+  for (const kind of ['endpoints', 'routes', 'secrets'] as const) stream.request(asks(kind, { subscribe: ['brief'] }))
+  assert.deepEqual(whileWarming(stream, 0), ['secrets -brief', 'endpoints -brief', 'routes -brief'])
+})
+
+test('an aggregate takes the name of a working cluster after its members are warm', () => {
+  const stream = started({ clusters: ['api'], endpoints: ['api'] })
+  stream.update(resources({ clusters: ['first', 'api:2@first'], endpoints: ['first'] }))
+  const [members] = stream.next()
+  assert.deepEqual(said([members!]), ['clusters +first:1'])
+  stream.request(asks('endpoints', { subscribe: ['first'] }))
+  assert.deepEqual(whileWarming(stream, STALL_MS), ['endpoints +first:1'])
+  stream.request(asks('clusters', { responseNonce: members!.nonce }))
+  assert.deepEqual(taking(stream), ['clusters +api:2', 'endpoints -api'])
+})
+
+test('endpoints that are not known replace none that Envoy has, and a new Envoy gets none after a while', () => {
+  const treatment = { ...FAILING_CLOSED, pending: new Set(['far']) }
+  const placeholders = resources({ clusters: ['far:none'], endpoints: ['far:none'] })
+  const back = new DeltaStream()
+  back.request(asks('clusters', { initialVersions: { far: '1' } }))
+  back.request(asks('endpoints', { subscribe: ['far'], initialVersions: { far: '1' } }))
+  const staying = started({ clusters: ['far'], endpoints: ['far'] })
+  for (const stream of [back, staying]) {
+    stream.update(placeholders, undefined, treatment)
+    assert.deepEqual([...stream.next(0), ...stream.next(10 * PENDING_MS)], [])
+    stream.update(resources({ clusters: ['far'], endpoints: ['far:2'] }))
+    assert.deepEqual(taking(stream), ['endpoints +far:2'])
+  }
+  const fresh = started({})
+  fresh.update(placeholders, undefined, treatment)
+  assert.deepEqual(whileWarming(fresh, 0), ['clusters +far:none'])
+  fresh.request(asks('endpoints', { subscribe: ['far'] }))
+  assert.deepEqual(whileWarming(fresh, 0), [])
+  assert.deepEqual(whileWarming(fresh, PENDING_MS), ['endpoints +far:none'])
+})
+
+test('the last good version of a listener keeps its cluster until it is replaced', () => {
+  const stream = started({ clusters: ['old'], endpoints: ['old'], listeners: ['out@old'] }, KEEPING)
+  stream.update(resources({ clusters: ['new'], listeners: ['out:2@new'] }), undefined, KEEPING)
+  assert.deepEqual(telling(stream, ['out:2']).answers, ['clusters +new:1', 'listeners +out:2'])
+  stream.retry()
+  assert.equal(stream.refusals.length, 1, 'it is reported until Envoy accepts it')
+  assert.deepEqual(taking(stream), ['listeners +out:2', 'endpoints -old', 'clusters -old'])
 })
 
 /** An Envoy that takes answers when it likes, and asks for the children of what it has. */
@@ -260,7 +361,7 @@ test('whatever changes when, a listener never refers to a cluster that is not th
         wanted = resources({
           clusters: services.map((name) => `${name}:${version()}`),
           endpoints: services.map((name) => `${name}:${version()}`),
-          listeners: services.map((name) => `${name}:${version()}>${name}`),
+          listeners: services.map((name) => `${name}:${version()}>${name}@${name}`),
           routes: services.map((name) => `${name}:${version()}`),
         })
         stream.update(wanted)

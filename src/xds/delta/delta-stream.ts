@@ -1,238 +1,324 @@
 /**
- * One stream of delta discovery: what Envoy has asked for and has, what it should have, and what may be said next. Pure.
+ * One stream of delta xDS: what Envoy has, what it should have, and which responses may be sent next. Pure: time is an argument.
  *
- * Nothing is taken away before what led to it is gone, and nothing is sent that refers to something Envoy has not taken yet:
- * secrets, clusters, endpoints, listeners, routes, and removals the other way round. Of each kind one answer is under way.
+ * Make before break: a listener, a route table or an aggregate cluster waits until the clusters that it names are warm, and
+ * resources are removed after all that referred to them. Envoy withholds its ACK of clusters while any one warms, which may take
+ * minutes, so every wait has a limit: a short one for resources that enforce intentions.
  *
- * Source: docs/protocol/xds.md §3.
+ * Source: docs/protocol/xds.md §3, §8.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
+import { isDivisible, PROBE } from './divided.ts'
 import { CHILD_KIND } from './encoder.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Refusal } from './exchange.ts'
+import { Fallbacks } from './fallbacks.ts'
+import type { ResourceCodec, Trial } from './isolation.ts'
+import { Subscription } from './subscription.ts'
+import { FAILING_CLOSED } from './treatment.ts'
 
 const ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
-/** What others refer to: it goes when those are gone. */
-const REFERRED: ReadonlySet<ResourceKind> = new Set(['secrets', 'clusters', 'endpoints'])
-const EVERYTHING = '*'
+/** Resources that others refer to, in the order of their removal. */
+const REFERRED: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
-/** A version of a resource that Envoy does not take. */
-interface Refused {
-  readonly version: string
-  readonly reason: string
-}
-
-/** What Envoy wants and has of one kind. */
-class Subscription {
-  /** Whether it wants all there are. */
-  everything = false
-  readonly names = new Set<string>()
-  /** What it has been told, with the versions. */
-  readonly known = new Map<string, string>()
-  /** Not told again before retry(). */
-  readonly refused = new Map<string, readonly Refused[]>()
-  /** Names that stood in an answer which was refused. Each group gets one of its own, until it is clear which of them is wrong. */
-  readonly suspects: ReadonlySet<string>[] = []
-  /** Whether it has had an answer, so that it knows even that there is nothing. */
-  answered = false
-  underWay: DeltaResponse | undefined
-
-  wants(name: string): boolean {
-    return this.everything || this.names.has(name)
-  }
-}
+/** How long intentions, and further changes of clusters, wait for the ACK of clusters. */
+export const STALL_MS = 250
+/** How long other resources wait for a new cluster. */
+export const WARMING_MS = 10_000
+/** How long a new cluster is left warming while its endpoints are not known. Envoy starts only after that. */
+export const PENDING_MS = 3_000
+/** Responses of clusters without an ACK. Of other types there is one. */
+const MAX_IN_FLIGHT = 128
 
 /** The state of one stream. */
 export class DeltaStream {
   readonly #subscriptions = new Map<ResourceKind, Subscription>()
+  readonly #fallbacks = new Fallbacks()
   #resources: EncodedResources | undefined
-  #substitutes: EncodedResources | undefined
-  #closes = true
+  #treatment = FAILING_CLOSED
   #sent = 0
+  #nowMs = 0
+  #wakeMs = Infinity
+  /** Whether the last call of next() held something back. */
+  #isHolding = false
+  #holdsIntentions = false
+  #intentionsHeldSinceMs: number | undefined
+  /** By the names of endpoints that are not known. */
+  readonly #pendingSinceMs = new Map<string, number>()
 
   /**
-   * Takes what the proxy should have from now on.
+   * Sets what the proxy should have from now on.
    *
-   * @param substitutes - what takes the place of a resource of the same name that Envoy refuses
-   * @param closes - whether a listener goes that Envoy refuses all the same, because listeners decide who may call
+   * @param substitutes - sent in place of resources of the same name that Envoy rejects
+   * @param codec - lets the stream close single parts of a rejected listener or route table
    */
-  update(resources: EncodedResources, substitutes?: EncodedResources, closes = true): void {
-    this.#closes = closes
+  update(
+    resources: EncodedResources,
+    substitutes?: EncodedResources,
+    treatment = FAILING_CLOSED,
+    codec?: ResourceCodec,
+  ): void {
+    for (const kind of ['clusters', 'endpoints'] as const) this.#keepLeaving(kind, resources, treatment.pending)
+    for (const name of this.#pendingSinceMs.keys()) if (!treatment.pending.has(name)) this.#pendingSinceMs.delete(name)
     this.#resources = resources
-    this.#substitutes = substitutes
-    for (const [kind, { refused }] of this.#subscriptions) {
-      const isWanted = (name: string, { version }: Refused) =>
-        [resources, substitutes].some((all) => all?.[kind].get(name)?.version === version)
-      for (const [name, versions] of refused) {
-        const still = versions.filter((each) => isWanted(name, each))
-        if (still.length > 0) refused.set(name, still)
-        else refused.delete(name)
-      }
+    this.#treatment = treatment
+    this.#fallbacks.update({ resources, substitutes, treatment, codec }, this.#subscriptions)
+  }
+
+  #keepLeaving(kind: ResourceKind, resources: EncodedResources, pending: ReadonlySet<string>): void {
+    const subscription = this.#subscriptions.get(kind)
+    const before = this.#resources?.[kind]
+    if (!subscription || !before || (before === resources[kind] && pending === this.#treatment.pending)) return
+    const { leaving, known, names } = subscription
+    const isThere = (name: string) => resources[kind].has(name) && !pending.has(name)
+    for (const name of leaving.keys()) if (isThere(name)) leaving.delete(name)
+    for (const [name, resource] of before) {
+      if (isThere(name) || this.#treatment.pending.has(name)) continue
+      if (known.has(name) || names.has(name)) leaving.set(name, resource)
     }
   }
 
-  /** Has everything told again that Envoy has refused: a port may be free now, or a file there. */
+  /** Has all that Envoy has rejected sent again: a port may be free now, or a file there. */
   retry(): void {
-    for (const { refused, known } of this.#subscriptions.values()) {
-      for (const [name, versions] of refused) {
-        if (versions.some(({ version }) => version === known.get(name))) known.delete(name)
-      }
-      refused.clear()
-    }
+    this.#fallbacks.retry(this.#subscriptions)
   }
 
-  /** What Envoy should have and does not take. */
+  /** What Envoy should have and rejects. */
   get refusals(): readonly Refusal[] {
-    return [...this.#subscriptions].flatMap(([kind, { refused }]) =>
-      [...refused].flatMap(([name, versions]) => versions.map(({ reason }) => ({ kind, names: [name], reason }))),
-    )
+    return this.#fallbacks.refusals(this.#subscriptions)
+  }
+
+  get hasRefusals(): boolean {
+    return this.#fallbacks.isolates || [...this.#subscriptions.values()].some(({ rejections }) => rejections.size > 0)
+  }
+
+  /** The memory of the names and versions that came from the client. */
+  get clientBytes(): number {
+    let bytes = 0
+    for (const { clientBytes } of this.#subscriptions.values()) bytes += clientBytes
+    return bytes
+  }
+
+  /** When next() may have more to send though nothing happens; undefined where it waits for no time. */
+  get wakeMs(): number | undefined {
+    return this.#wakeMs === Infinity ? undefined : this.#wakeMs
   }
 
   /**
-   * Takes what Envoy says.
+   * Takes a request of Envoy.
    *
-   * @returns what it refuses. Of several resources in one answer that is not known yet: one alone may be wrong, and then Envoy may have
-   * taken none of them.
+   * @returns what it rejects, where that is news. After the NACK of several resources the one at fault is not known yet.
    */
-  request({
-    kind,
-    subscribe,
-    unsubscribe,
-    initialVersions,
-    responseNonce,
-    refusal,
-  }: DeltaRequest): Refusal | undefined {
+  request(request: DeltaRequest): Refusal | undefined {
+    const { kind, responseNonce, refusal: reason } = request
     const known = this.#subscriptions.get(kind)
-    const subscription = known ?? new Subscription()
+    const subscription = known ?? new Subscription(request)
     this.#subscriptions.set(kind, subscription)
-    if (!known) {
-      subscription.everything = subscribe.length === 0
-      for (const [name, version] of Object.entries(initialVersions)) subscription.known.set(name, version)
+    subscription.subscribe(request, !known)
+    const { response, trial } = subscription.settled(responseNonce) ?? {}
+    if (!response) return undefined
+    if (trial) {
+      trial.settle(reason)
+      return undefined
     }
-    for (const name of subscribe) {
-      if (name === EVERYTHING) subscription.everything = true
-      else subscription.names.add(name)
-      // Who asks again has lost it.
-      if (known) subscription.known.delete(name)
+    if (reason === undefined) {
+      subscription.acked(response)
+      this.#fallbacks.acked(response, subscription)
+      return undefined
     }
-    for (const name of unsubscribe) {
-      if (name === EVERYTHING) subscription.everything = false
-      subscription.names.delete(name)
-      subscription.known.delete(name)
-    }
-    const answer = subscription.underWay
-    if (!answer || answer.nonce !== responseNonce) return undefined
-    subscription.underWay = undefined
-    return refusal === undefined ? undefined : this.#refuse(subscription, answer, refusal)
+    // To send a removal again that Envoy rejects by itself would never end.
+    if (response.resources.length === 0) return { kind, names: response.removed, reason }
+    const rejected = subscription.nacked(response, reason)
+    return rejected && { kind, names: [rejected.name], reason }
   }
 
-  #refuse(
-    subscription: Subscription,
-    { kind, resources, removed }: DeltaResponse,
-    reason: string,
-  ): Refusal | undefined {
-    const [first, ...others] = resources
-    if (!first) return { kind, names: removed, reason }
-    // Envoy may have them still.
-    for (const name of removed) if (!subscription.known.has(name)) subscription.known.set(name, '')
-    if (others.length === 0) {
-      const { name, version } = first
-      subscription.refused.set(name, [...(subscription.refused.get(name) ?? []), { version, reason }])
-      return { kind, names: [name], reason }
-    }
-    const names = resources.map(({ name }) => name)
-    const middle = names.length >> 1
-    subscription.suspects.push(new Set(names.slice(0, middle)), new Set(names.slice(middle)))
-    for (const { name, version } of resources) {
-      if (subscription.known.get(name) === version) subscription.known.delete(name)
-    }
-    return undefined
+  /** The parts of listeners and route tables that were found to be at fault since the last call. */
+  takeFaults(): readonly Refusal[] {
+    return this.#fallbacks.takeFaults()
   }
 
-  /** What may be said now; it counts as said. */
-  next(): DeltaResponse[] {
+  /** The responses that may be sent now; they count as sent. */
+  next(nowMs = 0): DeltaResponse[] {
     const resources = this.#resources
     if (!resources) return []
-    const responses: DeltaResponse[] = []
-    for (const kind of ORDER) {
-      if (!REFERRED.has(kind) && this.#isUnderWay(REFERRED)) break
-      const response = this.#answer(kind, resources, !REFERRED.has(kind))
-      if (response) responses.push(response)
-    }
-    if (responses.length > 0 || this.#isUnderWay(ORDER)) return responses
-    for (const kind of [...ORDER].reverse().filter((each) => REFERRED.has(each))) {
-      const response = this.#answer(kind, resources, true)
-      if (response) return [response]
+    this.#nowMs = nowMs
+    this.#wakeMs = Infinity
+    this.#isHolding = false
+    this.#holdsIntentions = false
+    const responses = ORDER.flatMap((kind) => this.#changes(kind, resources) ?? [])
+    responses.push(...this.#probe(resources))
+    if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
+    if (responses.length > 0 || this.#isHolding || this.#isInFlight(ORDER)) return responses
+    const inUse = this.#fallbacks.clustersInUse(this.#subscriptions)
+    for (const kind of REFERRED) {
+      const subscription = this.#subscriptions.get(kind)
+      const removed = [...(subscription?.known.keys() ?? [])].filter((name) => !resources[kind].has(name))
+      const unused = removed.filter((name) => !inUse.has(name))
+      if (subscription && unused.length > 0) return [this.#send(kind, subscription, [], unused)]
     }
     return []
   }
 
-  /** Whether Envoy has a resource, and has taken all else that it was told. */
+  /** Whether Envoy has a resource, and has ACKed all that enforces intentions. Call it after next() has returned nothing. */
   hasTaken(kind: ResourceKind, name: string): boolean {
-    return !this.#isUnderWay(ORDER) && this.#subscriptions.get(kind)?.known.has(name) === true
+    const isBusy = this.#holdsIntentions || this.#isInFlight(['listeners', 'routes'])
+    return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
-  #isUnderWay(kinds: Iterable<ResourceKind>): boolean {
-    return [...kinds].some((kind) => this.#subscriptions.get(kind)?.underWay !== undefined)
+  #isInFlight(kinds: readonly ResourceKind[]): boolean {
+    return kinds.some((kind) => this.#subscriptions.get(kind)?.inFlight.length)
   }
 
-  #answer(kind: ResourceKind, all: EncodedResources, removes: boolean): DeltaResponse | undefined {
+  /** Whether a time has not come yet. If so, the stream wakes then. */
+  #isBefore(untilMs: number): boolean {
+    if (this.#nowMs >= untilMs) return false
+    this.#wakeMs = Math.min(this.#wakeMs, untilMs)
+    return true
+  }
+
+  #changes(kind: ResourceKind, all: EncodedResources): DeltaResponse | undefined {
     const subscription = this.#subscriptions.get(kind)
-    if (!subscription || subscription.underWay) return undefined
-    const resources = nextOf(subscription, this.#unknown(kind, subscription, all))
-    const isGone = (name: string) => !all[kind].has(name) || this.#isClosed(kind, subscription, name)
-    const removed = removes ? [...subscription.known.keys()].filter(isGone) : []
-    const isFirst = subscription.everything && !subscription.answered && subscription.known.size === 0
-    if (resources.length === 0 && removed.length === 0 && !isFirst) return undefined
-    for (const { name, version, children } of resources) {
-      subscription.known.set(name, version)
-      this.#forget(CHILD_KIND[kind], children)
+    if (!subscription) return undefined
+    if (subscription.inFlight.length > 0 && kind !== 'clusters') {
+      // The time that intentions have waited goes on counting.
+      if (isDivisible(kind) && this.#intentionsHeldSinceMs !== undefined) this.#holdsIntentions = true
+      return undefined
     }
-    for (const name of removed) subscription.known.delete(name)
-    const nonce = (++this.#sent).toString(16).padStart(8, '0')
-    subscription.answered = true
-    subscription.underWay = { kind, nonce, resources, removed }
-    return subscription.underWay
+    const unsent = this.#unsent(kind, subscription, all)
+    if (subscription.inFlight.length > 0 && (unsent.length === 0 || !this.#mayPipeline(subscription))) return undefined
+    const { ready, removed } = isDivisible(kind)
+      ? this.#listenersOrRoutes(kind, subscription, unsent, all)
+      : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
+    const resources = subscription.nextBatch(ready)
+    // Envoy would wait for these until its timeout, and withhold the ACK of clusters meanwhile.
+    const missing = [...subscription.awaited].filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
+    const isFirst = subscription.isWildcard && !subscription.isAnswered && subscription.known.size === 0
+    const isEmpty = resources.length + removed.length + missing.length === 0
+    if (isEmpty && !(isFirst && unsent.length === 0)) return undefined
+    const childKind = CHILD_KIND[kind]
+    const children = childKind && this.#subscriptions.get(childKind)
+    // Envoy waits for the children of what it gets, though it has had them before.
+    for (const resource of resources) for (const name of resource.children) children?.expect(name)
+    return this.#send(kind, subscription, resources, [...removed, ...missing])
   }
 
-  #unknown(kind: ResourceKind, subscription: Subscription, all: EncodedResources): EncodedResource[] {
-    const wanted = subscription.everything ? all[kind].keys() : subscription.names
-    return [...wanted].flatMap((name) => {
-      const resource = this.#offered(kind, subscription, name)
-      return resource && subscription.known.get(name) !== resource.version ? [resource] : []
-    })
+  #mayPipeline({ inFlight }: Subscription): boolean {
+    const sinceMs = Math.min(inFlight[0]?.sentMs ?? 0, this.#intentionsHeldSinceMs ?? Infinity)
+    return inFlight.length < MAX_IN_FLIGHT && !this.#isBefore(sinceMs + STALL_MS)
   }
 
-  /** The resource of a name, or what takes its place; undefined where Envoy refuses both. */
-  #offered(kind: ResourceKind, { refused }: Subscription, name: string): EncodedResource | undefined {
-    const resource = this.#resources?.[kind].get(name)
-    const versions = resource && refused.get(name)
-    if (!versions) return resource
-    const isRefused = (each: EncodedResource) => versions.some(({ version }) => version === each.version)
-    if (!isRefused(resource)) return resource
-    const substitute = this.#substitutes?.[kind].get(name)
-    return substitute && !isRefused(substitute) ? substitute : undefined
+  #listenersOrRoutes(
+    kind: 'listeners' | 'routes',
+    subscription: Subscription,
+    unsent: readonly EncodedResource[],
+    all: EncodedResources,
+  ): { readonly ready: readonly EncodedResource[]; readonly removed: readonly string[] } {
+    const { known, accepted } = subscription
+    const ready = unsent.filter((each) => !this.#waitsForClusters(each, all))
+    const closed = [...known.keys()].filter((name) => this.#fallbacks.isClosed(kind, subscription, name))
+    const isGone = (name: string) => !all[kind].has(name) && !(name === PROBE && this.#fallbacks.isSearching)
+    const gone = [...known.keys()].filter(isGone)
+    if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
+    if (kind === 'routes') return { ready, removed: [] }
+    // A new listener may take over the address of one that goes, so both are in one response.
+    return {
+      ready: ready.filter(({ name, enforces }) => enforces || known.has(name)),
+      removed: [...closed, ...gone.filter((name) => accepted.get(name)?.enforces ?? true)],
+    }
   }
 
-  /** Whether there is no listener that Envoy takes. One from before would let in whom intentions do not allow any more. */
-  #isClosed(kind: ResourceKind, subscription: Subscription, name: string): boolean {
-    return (
-      this.#closes && kind === 'listeners' && subscription.refused.has(name) && !this.#offered(kind, subscription, name)
+  #send(
+    kind: ResourceKind,
+    subscription: Subscription,
+    resources: readonly EncodedResource[],
+    removed: readonly string[],
+    trial?: Trial,
+  ): DeltaResponse {
+    const response = { kind, nonce: (++this.#sent).toString(16).padStart(8, '0'), resources, removed }
+    subscription.send(response, this.#nowMs, trial)
+    return response
+  }
+
+  /** The next step of the search for parts that Envoy rejects. */
+  #probe(all: EncodedResources): DeltaResponse[] {
+    const listeners = this.#subscriptions.get('listeners')
+    if (!listeners || listeners.inFlight.length > 0) return []
+    const wasSearching = this.#fallbacks.isSearching
+    const trial = this.#fallbacks.nextTrial((probe) => !this.#waitsForClusters(probe, all))
+    if (trial) return [this.#send('listeners', listeners, [trial.probe], [], trial)]
+    if (!wasSearching || this.#fallbacks.isSearching) return []
+    // The search has just ended, so its result is unsent.
+    return (['listeners', 'routes'] as const).flatMap((kind) => this.#changes(kind, all) ?? [])
+  }
+
+  #unsent(kind: ResourceKind, subscription: Subscription, all: EncodedResources): EncodedResource[] {
+    const unsent: EncodedResource[] = []
+    for (const name of subscription.isWildcard ? all[kind].keys() : subscription.names) {
+      const resource = this.#offered(kind, subscription, name, all)
+      if (resource && subscription.known.get(name) !== resource.version) unsent.push(resource)
+    }
+    return unsent
+  }
+
+  /** The version of a resource that Envoy should be sent; undefined where it keeps what it has. */
+  #offered(
+    kind: ResourceKind,
+    subscription: Subscription,
+    name: string,
+    all: EncodedResources,
+  ): EncodedResource | undefined {
+    const isPending = (kind === 'clusters' || kind === 'endpoints') && this.#treatment.pending.has(name)
+    if (isPending && subscription.has(name)) return undefined
+    const isMissing = isPending || !all[kind].has(name)
+    // A cluster that is still in use may be warming, and must not become active without its endpoints.
+    const last = isMissing && (isPending || kind === 'endpoints') ? subscription.leaving.get(name) : undefined
+    if (last && !subscription.isRejected(last)) return last
+    if (last) subscription.leaving.delete(name)
+    if (isPending && kind === 'endpoints') {
+      const sinceMs = this.#pendingSinceMs.get(name) ?? this.#nowMs
+      this.#pendingSinceMs.set(name, sinceMs)
+      if (this.#isBefore(sinceMs + PENDING_MS)) return undefined
+    }
+    return this.#fallbacks.offered(kind, subscription, name)
+  }
+
+  /** Envoy activates an aggregate cluster at once: in place of a working cluster it would have no endpoints for a moment. */
+  #waitsForMembers({ name, clusters: members }: EncodedResource, all: EncodedResources): boolean {
+    if (members.length === 0 || !this.#subscriptions.get('clusters')?.has(name)) return false
+    const waits = members.some((member) => this.#isWarming(member, all))
+    this.#isHolding ||= waits
+    return waits
+  }
+
+  #waitsForClusters({ clusters, enforces }: EncodedResource, all: EncodedResources): boolean {
+    if (!clusters.some((name) => this.#isWarming(name, all))) return false
+    if (enforces) {
+      this.#intentionsHeldSinceMs ??= this.#nowMs
+      if (!this.#isBefore(this.#intentionsHeldSinceMs + STALL_MS)) return false
+      this.#holdsIntentions = true
+    }
+    this.#isHolding = true
+    return true
+  }
+
+  /** Whether a cluster is unsent, or is sent and still worth waiting for. */
+  #isWarming(name: string, all: EncodedResources): boolean {
+    const clusters = this.#subscriptions.get('clusters')
+    if (!clusters) return false
+    const cluster = this.#offered('clusters', clusters, name, all)
+    if (cluster && clusters.known.get(name) !== cluster.version) {
+      const [oldest] = clusters.inFlight
+      if (!clusters.has(name) || (oldest && this.#isBefore(oldest.sentMs + STALL_MS))) return true
+    }
+    const endpoints = this.#subscriptions.get('endpoints')?.inFlight ?? []
+    const isFresh = [...clusters.inFlight, ...endpoints].some(
+      ({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + WARMING_MS),
+    )
+    if (isFresh) return true
+    return clusters.inFlight.some(
+      ({ response, sentMs }) =>
+        this.#nowMs < sentMs + STALL_MS &&
+        response.resources.some((each) => each.name === name) &&
+        this.#isBefore(sentMs + STALL_MS),
     )
   }
-
-  /** Envoy waits for the children of what it gets, though it has had them before. */
-  #forget(kind: ResourceKind | undefined, names: readonly string[]): void {
-    const children = kind && this.#subscriptions.get(kind)
-    for (const name of names) children?.known.delete(name)
-  }
-}
-
-/** Of what Envoy does not have, what may be said at once: those first that stood beside others in an answer which it refused. */
-function nextOf({ suspects }: Subscription, unknown: readonly EncodedResource[]): readonly EncodedResource[] {
-  for (let group = suspects.shift(); group; group = suspects.shift()) {
-    const names = group
-    const found = unknown.filter(({ name }) => names.has(name))
-    if (found.length > 0) return found
-  }
-  return unknown
 }

@@ -8,9 +8,12 @@ import { createHash, hash } from 'node:crypto'
 import { messageOf } from '#base'
 import { MessageWriter } from '../messages.ts'
 import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import type { EncodedResource, EncodedResources, Refusal } from './exchange.ts'
+import { type DivisibleResource, divided, isDivisible, withWritableParts } from './divided.ts'
+import type { DivisibleKind, EncodedResource, EncodedResources, Refusal, Treatment } from './exchange.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
-import { resourceBytes } from './wire.ts'
+import { referencesOf } from './references.ts'
+import { FAILING_CLOSED } from './treatment.ts'
+import { messageBytes, resourceBytes } from './wire.ts'
 
 /** The kind of which the children of a kind are. */
 export const CHILD_KIND: Readonly<Partial<Record<ResourceKind, ResourceKind>>> = {
@@ -46,7 +49,7 @@ export class ResourceEncoder {
   }
 
   /**
-   * All resources of one proxy, by name. One that cannot be written is as it was before, or is left out as listeners are.
+   * All resources of one proxy, by name. One that cannot be encoded is treated like one that Envoy rejects.
    *
    * @param onProblem - told of each such resource
    */
@@ -54,8 +57,9 @@ export class ResourceEncoder {
     resources: ProxyResources,
     before: EncodedResources | undefined,
     onProblem: (problem: Refusal) => void,
+    treatment = FAILING_CLOSED,
   ): EncodedResources {
-    const of = (kind: ResourceKind) => this.encodeKind(kind, resources[kind], before, onProblem)
+    const of = (kind: ResourceKind) => this.encodeKind(kind, resources[kind], before, onProblem, treatment)
     return {
       secrets: of('secrets'),
       clusters: of('clusters'),
@@ -71,6 +75,7 @@ export class ResourceEncoder {
     resources: ProxyResources[K],
     before: EncodedResources | undefined,
     onProblem: (problem: Refusal) => void,
+    treatment = FAILING_CLOSED,
   ): ReadonlyMap<string, EncodedResource> {
     const all = new Map<string, EncodedResource>()
     for (const resource of resources) {
@@ -79,12 +84,38 @@ export class ResourceEncoder {
         all.set(name, this.#encoded(kind, name, resource))
       } catch (error) {
         onProblem({ kind, names: [name], reason: messageOf(error) })
-        // A listener as it was before would let in whom intentions do not allow any more.
-        const earlier = kind === 'listeners' ? undefined : before?.[kind].get(name)
-        if (earlier) all.set(name, earlier)
+        const earlier = before?.[kind].get(name)
+        const instead = isDivisible(kind)
+          ? this.#instead(kind, resource as DivisibleResource, earlier, treatment)
+          : earlier
+        if (instead) all.set(name, instead)
       }
     }
     return this.#shared(all)
+  }
+
+  /** Encodes one listener or route table. @throws XDS_MESSAGE_INVALID */
+  encodeOne(kind: DivisibleKind, resource: DivisibleResource): EncodedResource {
+    return this.#encoded(kind, resource.name ?? '', resource)
+  }
+
+  /** The reverse of encodeOne(). Streams keep bytes only, since few ever need more. */
+  decode(kind: DivisibleKind, { bytes }: EncodedResource): DivisibleResource {
+    return this.messages.decoded(RESOURCE_KINDS[kind].message, messageBytes(bytes))
+  }
+
+  /** The replacement of a listener or route table that cannot be encoded. */
+  #instead(
+    kind: DivisibleKind,
+    resource: DivisibleResource,
+    earlier: EncodedResource | undefined,
+    { failsClosed, isShared }: Treatment,
+  ): EncodedResource | undefined {
+    const lastGood = earlier && !failsClosed(kind, earlier) ? earlier : undefined
+    if (lastGood && kind === 'routes' && !isShared(lastGood.name)) return lastGood
+    const write = (each: DivisibleResource) => this.messages.bytes(RESOURCE_KINDS[kind].message, each)
+    const rest = withWritableParts(divided(kind, resource), write)
+    return rest ? this.encodeOne(kind, rest) : lastGood
   }
 
   /** The same object for all proxies that are told the same. */
@@ -131,8 +162,7 @@ export class ResourceEncoder {
     resource: object,
     message: readonly Uint8Array[] = [this.messages.bytes(RESOURCE_KINDS[kind].message, resource)],
   ): EncodedResource {
-    const children = kind === 'clusters' ? [name] : kind === 'listeners' ? [...routeNames(resource)] : []
-    return { name, version, children, bytes: resourceBytes(kind, name, version, message) }
+    return { name, version, ...referencesOf(kind, name, resource), bytes: resourceBytes(kind, name, version, message) }
   }
 }
 
@@ -140,13 +170,4 @@ function hashOf(parts: readonly Uint8Array[]): string {
   const all = createHash('sha256')
   for (const part of parts) all.update(part)
   return all.digest('hex')
-}
-
-/** The names of all routes that a listener asks for, wherever in it that stands. */
-function* routeNames(value: unknown): Generator<string> {
-  if (typeof value !== 'object' || value === null) return
-  for (const [key, each] of Object.entries(value)) {
-    if (key === 'route_config_name' && typeof each === 'string') yield each
-    else yield* routeNames(each)
-  }
 }

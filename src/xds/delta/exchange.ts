@@ -11,6 +11,23 @@ export interface EncodedResource {
   readonly bytes: Uint8Array
   /** The resources that Envoy asks for anew when it gets this one. */
   readonly children: readonly string[]
+  /** The clusters that it sends traffic to. For a cluster: the members of an aggregate. */
+  readonly clusters: readonly string[]
+  /** Whether it enforces intentions, so that an outdated version lets denied callers in. */
+  readonly enforces: boolean
+}
+
+/** The kinds of resources that can hold the configuration of several services. */
+export type DivisibleKind = Extract<ResourceKind, 'listeners' | 'routes'>
+
+/** How the resources of one proxy are treated when they are incomplete, or Envoy rejects them. */
+export interface Treatment {
+  /** Whether a rejected listener or route table must not stay in its last good version. */
+  readonly failsClosed: (kind: DivisibleKind, resource: EncodedResource) => boolean
+  /** Whether a route table holds the routes of several services. */
+  readonly isShared: (routes: string) => boolean
+  /** The clusters whose endpoints are not known yet. Their resources are placeholders, for an Envoy that has none. */
+  readonly pending: ReadonlySet<string>
 }
 
 /** All that one proxy is told, by name. */

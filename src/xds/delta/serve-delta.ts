@@ -5,9 +5,9 @@
  * What cannot be made for now leaves Envoy with what it has. Only who may not have a ruleset any more is sent away.
  */
 import { aclError } from '#acl'
-import { type Clock, HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
+import { type Clock, HanseError, type Logger, MadeOnce, messageOf, networkOf, sleep, type Timer } from '#base'
 import { meshError, type ProxyRuleset } from '#mesh'
-import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
+import { GRPC_STATUS, type GrpcCall, GrpcError, LimitedLog } from '#net'
 import type { NamedProxy, RulesetAnswer, Rulesets } from '#rulesets'
 import type { ConnectedProxies, ProxyPresence } from '../connected-proxies.ts'
 import { newEndpoints, type ToldEndpoints } from '../new-endpoints.ts'
@@ -22,7 +22,6 @@ import { withRulesInRoutes } from '../resources/kept-connections.ts'
 import type { ProxyResources } from '../resources/kinds.ts'
 import {
   endableServices,
-  isGuard,
   OPEN_CONNECTIONS,
   openConnections,
   servicesLosingCallers,
@@ -33,7 +32,9 @@ import { plainResourcesFor, resourcesFor } from '../resources-for.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import { EndedConnections } from './ended-connections.ts'
-import type { DeltaResponse, EncodedResources, Refusal } from './exchange.ts'
+import type { DeltaResponse, EncodedResources, Refusal, Treatment } from './exchange.ts'
+import { StreamBudgets, StreamMemory } from './memory-budget.ts'
+import { treatmentOf } from './treatment.ts'
 import { type EnvoyNode, type ReadRequest, readNode, readRequest, responseBytes } from './wire.ts'
 
 /** The metadata that carries the proxy's token. */
@@ -42,9 +43,8 @@ const TOKEN = 'x-consul-token'
 const WAIT_MS = 300_000
 /** The pause before a ruleset is asked for again that could not be made. */
 const RETRY_MS = 1_000
-/** Gateways that decide nothing go on with what they had. */
-const decidesWhoCalls = (ruleset: ProxyRuleset): boolean =>
-  isGuard(ruleset) || ('Extensions' in ruleset && ruleset.Extensions.some(({ Required }) => Required))
+/** The pause before rejected resources are sent again. It doubles with each attempt. */
+const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** Why a stream ends with which nothing is wrong. */
 const OVER = 'over'
 /** More streams than this are sent to other servers. */
@@ -60,6 +60,28 @@ export interface DeltaDependencies {
   readonly log: Logger
 }
 
+/** What all streams of a server share, made with the first. */
+const shared = new MadeOnce<{ readonly budgets: StreamBudgets; readonly warnings: LimitedLog }>()
+const sharedOf = ({ proxies, log, clock }: DeltaDependencies) =>
+  shared.get([proxies], () => ({ budgets: new StreamBudgets(), warnings: new LimitedLog(log, clock) }))
+
+/** Opens the account of a stream before any of its requests is read. @throws GrpcError */
+async function memoryOf(
+  dependencies: DeltaDependencies,
+  call: GrpcCall,
+  evict: (error: GrpcError) => void,
+): Promise<StreamMemory> {
+  const writer = await dependencies.rulesets.writerOf(call.metadata(TOKEN))
+  const memory = new StreamMemory(
+    sharedOf(dependencies).budgets,
+    writer || networkOf(call.remote.address),
+    writer === undefined,
+    evict,
+  )
+  call.onMessageLength?.((bytes) => memory.receives(bytes))
+  return memory
+}
+
 /** Answers one stream. @throws GrpcError */
 export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCall): AsyncGenerator<Buffer> {
   if (dependencies.proxies.count >= MAX_STREAMS) {
@@ -73,15 +95,18 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
   if (call.signal.aborted) onGone()
   const requests = call.messages[Symbol.asyncIterator]()
   let serving: Serving | undefined
+  let memory: StreamMemory | undefined
+  const { signal } = ended
   try {
-    serving = await opened(dependencies, requests)
-    if (!serving) return
-    void serving.follow(call.metadata(TOKEN), ended.signal).catch(end)
-    void serving.listen(requests).then(() => end(undefined), end)
-    const { signal } = ended
-    signal.addEventListener('abort', () => serving?.wake(), { once: true })
-    // `yield*` of another generator would keep the last answer until there is another.
-    while (!signal.aborted) for (const response of await serving.next(signal)) yield responseBytes(response)
+    memory = await memoryOf(dependencies, call, end)
+    serving = await opened(dependencies, requests, memory, signal)
+    if (serving) {
+      void serving.follow(call.metadata(TOKEN), signal).catch(end)
+      void serving.listen(requests).then(() => end(undefined), end)
+      signal.addEventListener('abort', () => serving?.wake(), { once: true })
+      // `yield*` of another generator would keep the last answer until there is another.
+      while (!signal.aborted) for (const response of await serving.next(signal)) yield responseBytes(response)
+    }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
   } catch (error) {
     throw error instanceof GrpcError ? error : new GrpcError(statusOf(error), messageOf(error), error)
@@ -89,6 +114,7 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
     end(undefined)
     call.signal.removeEventListener('abort', onGone)
     serving?.end()
+    memory?.close()
   }
 }
 
@@ -96,27 +122,47 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
  * Takes the first request, which says who asks. No function that goes on for as long as the stream may have a request in a variable:
  * one takes some 50 KB, and would stay.
  */
-async function opened(dependencies: DeltaDependencies, requests: AsyncIterator<Buffer>): Promise<Serving | undefined> {
-  const first = await nextRequest(requests)
+async function opened(
+  dependencies: DeltaDependencies,
+  requests: AsyncIterator<Buffer>,
+  memory: StreamMemory,
+  signal: AbortSignal,
+): Promise<Serving | undefined> {
+  const first = await firstRequest(requests, signal)
   if (!first) return undefined
-  const node = readNode(first.node ?? new Uint8Array())
+  const node = readable(() => readNode(first.node ?? new Uint8Array()))
   if (node.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first request names no node')
-  const serving = new Serving(dependencies, node)
-  serving.take(first)
+  const serving = new Serving(dependencies, node, memory)
+  try {
+    serving.take(first)
+  } catch (error) {
+    serving.end()
+    throw error
+  }
   return serving
 }
 
-/** A proxy that is registered elsewhere than at this server names its node. */
-function nameOf({ id, metadata }: EnvoyNode): NamedProxy {
-  const node = metadata['node_name']
-  return typeof node === 'string' && node !== '' ? { id, node } : { id }
+/** Undefined where the stream ends before the request is complete. */
+function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Promise<ReadRequest | undefined> {
+  const { promise, resolve, reject } = Promise.withResolvers<ReadRequest | undefined>()
+  const onEnd = () => resolve(undefined)
+  if (signal.aborted) onEnd()
+  signal.addEventListener('abort', onEnd, { once: true })
+  nextRequest(requests).then(resolve, reject)
+  return promise.finally(() => signal.removeEventListener('abort', onEnd))
 }
+
+/** A proxy that is registered elsewhere than at this server names its node. */
+const nameOf = ({ id, nodeName: node }: EnvoyNode): NamedProxy => (node === '' ? { id } : { id, node })
 
 async function nextRequest(requests: AsyncIterator<Buffer>): Promise<ReadRequest | undefined> {
   const { value, done } = await requests.next()
-  if (done) return undefined
+  return done ? undefined : readable(() => readRequest(value))
+}
+
+function readable<T>(read: () => T): T {
   try {
-    return readRequest(value)
+    return read()
   } catch (error) {
     throw new GrpcError(GRPC_STATUS.invalidArgument, `the request cannot be read: ${messageOf(error)}`, error)
   }
@@ -143,6 +189,7 @@ class Serving {
   readonly #name: NamedProxy
   readonly #envoy: EnvoyBuild
   readonly #presence: ProxyPresence
+  readonly #memory: StreamMemory
   readonly #stream = new DeltaStream()
   /** What of its configuration cannot be told. */
   #problems: readonly Refusal[] = []
@@ -150,18 +197,24 @@ class Serving {
   #told: EncodedResources | undefined
   readonly #ended = new EndedConnections()
   #endsNext: Timer | undefined
+  /** Ends the stream's wait for clusters or endpoints. */
+  #waitEnds: Timer | undefined
+  #resend: Timer | undefined
+  #resendMs = RESEND_MS.first
   /** Connections that end since their service's requests are looked at now. */
   #earlier: EarlierConnections | undefined
   /** The version of what another server has told this Envoy of open connections; undefined once that is compared. */
   #toldBefore: string | undefined
   /** Tells the same ruleset again, with what takes the place of what Envoy refuses. */
   #tellAgain: (() => void) | undefined
+  #hasSubstitutes = false
   #changed = Promise.withResolvers<void>()
   /** Whether nothing more may be said before something changes. */
   #waits = false
 
-  constructor(dependencies: DeltaDependencies, node: EnvoyNode) {
+  constructor(dependencies: DeltaDependencies, node: EnvoyNode, memory: StreamMemory) {
     this.#dependencies = dependencies
+    this.#memory = memory
     this.#name = nameOf(node)
     this.#envoy = node
     const proxy = { id: node.id, node: this.#name.node ?? '', version: node.version }
@@ -175,20 +228,29 @@ class Serving {
 
   end(): void {
     this.#presence.end()
-    this.#endsNext?.cancel()
+    for (const timer of [this.#endsNext, this.#waitEnds, this.#resend]) timer?.cancel()
   }
 
+  /** @throws GrpcError where the stream takes too much memory */
   take({ kind, typeUrl, ...request }: ReadRequest): void {
     const { log } = this.#dependencies
+    const refusal = kind && this.#stream.request({ kind, ...request })
+    const identityBytes = this.#name.id.length + (this.#name.node?.length ?? 0)
+    this.#memory.keeps(identityBytes + this.#stream.clientBytes + (this.#toldBefore?.length ?? 0))
     if (!kind) {
       log.debug('Envoy asks for what is not served', { proxy: this.#name.id, type: typeUrl })
       return
     }
-    const refusal = this.#stream.request({ kind, ...request })
     if (refusal) {
       this.#warn(refusal)
-      this.#tellAgain?.()
+      // A new fault does not inherit the long pauses of an old one.
+      if (this.#resendMs > RESEND_MS.first) {
+        this.#resend?.cancel()
+        this.#resend = undefined
+        this.#resendMs = RESEND_MS.first
+      }
     }
+    if (!this.#hasSubstitutes && this.#stream.hasRefusals) this.#tellAgain?.()
     if (kind === 'routes') {
       this.#toldBefore ??= request.initialVersions[OPEN_CONNECTIONS]
       this.#endMissed()
@@ -199,30 +261,28 @@ class Serving {
   #warn({ kind, names, reason }: Refusal): void {
     this.#presence.refused()
     const facts = { proxy: this.#name.id, kind, names: names.join(', '), reason }
-    this.#dependencies.log.warn('Envoy does not take its configuration', facts)
+    const subject = `${facts.proxy} ${kind} ${facts.names} ${reason}`
+    sharedOf(this.#dependencies).warnings.warn(subject, 'Envoy does not take its configuration', facts)
   }
 
   #tell(ruleset: ProxyRuleset, encoder: ResourceEncoder): void {
     const context = { envoy: this.#envoy, messages: encoder.messages }
-    const { told, problems } = this.#withNewEndpoints(ruleset, encoder) ?? this.#whole(ruleset, encoder)
+    const treatment = treatmentOf(ruleset)
+    const { told, problems } = this.#withNewEndpoints(ruleset, encoder) ?? this.#whole(ruleset, encoder, treatment)
     const onProblem = () => undefined
-    const substitutes =
-      this.#stream.refusals.length === 0
-        ? undefined
-        : encoder.encode(
-            withIntentionsKept(ruleset, plainResourcesFor(ruleset, { ...context, onProblem })),
-            undefined,
-            onProblem,
-          )
+    const plain = () => withIntentionsKept(ruleset, plainResourcesFor(ruleset, { ...context, onProblem }))
+    const substitutes = this.#stream.hasRefusals ? encoder.encode(plain(), undefined, onProblem) : undefined
+    this.#hasSubstitutes = substitutes !== undefined
+    this.#memory.granted(Object.values(told).reduce((sum, { size }) => sum + size, 0))
     this.#told = told
     this.#endMissed()
-    this.#stream.update(this.#withEnded(told, ruleset, encoder), substitutes, decidesWhoCalls(ruleset))
+    this.#stream.update(this.#withEnded(told, ruleset, encoder), substitutes, treatment, encoder)
     const known = new Set(this.#problems.map((problem) => JSON.stringify(problem)))
     this.#problems = problems
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
   }
 
-  #whole(ruleset: ProxyRuleset, encoder: ResourceEncoder): Meant {
+  #whole(ruleset: ProxyRuleset, encoder: ResourceEncoder, treatment: Treatment): Meant {
     const problems: Refusal[] = []
     const onProblem = (problem: Refusal) => void problems.push(problem)
     const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
@@ -230,7 +290,7 @@ class Serving {
     if (this.#endpoints) this.#endEarlier(this.#endpoints.ruleset, ruleset, encoder)
     const resources = this.#earlier ? besideEarlier(ruleset, made, this.#earlier) : made
     this.#endpoints = { ruleset, endpoints: resources.endpoints }
-    return { told: encoder.encode(resources, this.#told, onProblem), problems }
+    return { told: encoder.encode(resources, this.#told, onProblem, treatment), problems }
   }
 
   /** Ends the connections that a new ruleset leaves no right to go on as they are. */
@@ -303,29 +363,25 @@ class Serving {
 
   /** Follows the ruleset. @throws when the proxy may not have it */
   async follow(token: string, signal: AbortSignal): Promise<void> {
-    const { rulesets, clock, log } = this.#dependencies
+    const { rulesets, clock } = this.#dependencies
     const encoder = await this.#dependencies.encoder()
     let known: RulesetAnswer | undefined
-    let quietUntil = clock.nowMs() + WAIT_MS
-    const quietMs = () => quietUntil - clock.nowMs()
     while (!signal.aborted) {
       try {
-        for await (const answer of rulesets.follow(this.#name, { signal, token }, quietMs)) {
+        for await (const answer of rulesets.follow(this.#name, { signal, token, isEnvoy: true }, () => WAIT_MS)) {
           if (signal.aborted) return
-          if (answer !== known) {
-            this.#tell(answer.ruleset, encoder)
-            this.#tellAgain = () => this.#tell(answer.ruleset, encoder)
-            known = answer
-          } else if (quietMs() <= 0) this.#stream.retry()
-          else continue
-          quietUntil = clock.nowMs() + WAIT_MS
+          if (answer === known) continue
+          this.#tell(answer.ruleset, encoder)
+          this.#tellAgain = () => this.#tell(answer.ruleset, encoder)
+          known = answer
           this.#changed.resolve()
         }
       } catch (error) {
         if (error instanceof HanseError && error.status === 403) throw error
         if (meshError.is(error, 'UNKNOWN_PROXY')) await rulesets.registered(this.#name, signal)
         else {
-          log.warn('cannot tell Envoy its configuration', { proxy: this.#name.id, error: messageOf(error) })
+          const facts = { proxy: this.#name.id, error: messageOf(error) }
+          sharedOf(this.#dependencies).warnings.warn(facts.proxy, 'cannot tell Envoy its configuration', facts)
           await sleep(clock, RETRY_MS, signal).catch(() => undefined)
         }
       }
@@ -339,8 +395,26 @@ class Serving {
       this.#changed = Promise.withResolvers()
       if (signal.aborted) return []
     }
-    const responses = this.#stream.next()
+    const { clock } = this.#dependencies
+    const nowMs = clock.nowMs()
+    const responses = this.#stream.next(nowMs)
+    const { wakeMs } = this.#stream
+    this.#waitEnds?.cancel()
+    this.#waitEnds = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())
+    for (const fault of this.#stream.takeFaults()) this.#warn(fault)
+    this.#scheduleResend()
     this.#waits = responses.length > 0 || !this.#endConnections()
     return responses
+  }
+
+  /** Rejected resources have a timer of their own, which no change of the ruleset postpones. */
+  #scheduleResend(): void {
+    if (this.#resend || !this.#stream.hasRefusals) return
+    this.#resend = this.#dependencies.clock.after(this.#resendMs, () => {
+      this.#resend = undefined
+      this.#resendMs = Math.min(2 * this.#resendMs, RESEND_MS.longest)
+      this.#stream.retry()
+      this.wake()
+    })
   }
 }

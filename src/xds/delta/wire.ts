@@ -4,9 +4,7 @@
  *
  * Source: Envoy's discovery.proto (DeltaDiscoveryRequest, DeltaDiscoveryResponse) and base.proto (Node).
  */
-import { fromBinary, toJson } from '@bufbuild/protobuf'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { StructSchema } from '@bufbuild/protobuf/wkt'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import type { DeltaRequest, DeltaResponse } from './exchange.ts'
@@ -14,7 +12,8 @@ import type { DeltaRequest, DeltaResponse } from './exchange.ts'
 /** Who a proxy says that it is. */
 export interface EnvoyNode {
   readonly id: string
-  readonly metadata: Readonly<Record<string, unknown>>
+  /** The catalog node in its metadata; empty where it names none. */
+  readonly nodeName: string
   /** Such as `1.40.0`; empty where it does not say so. */
   readonly version: string
   /** The name of its TLS library, such as `BoringSSL`; empty where it does not say so. */
@@ -32,6 +31,24 @@ export interface ReadRequest extends Omit<DeltaRequest, 'kind'> {
 const KIND_OF_URL = new Map(
   (Object.keys(RESOURCE_KINDS) as ResourceKind[]).map((kind) => [typeUrlOf(RESOURCE_KINDS[kind].message), kind]),
 )
+
+/** Names in one request. A real one of the largest size has some 40,000; empty ones would be millions. */
+export const MAX_NAMES_PER_REQUEST = 100_000
+/** The ID of a proxy, and each text of its metadata that is read. */
+export const MAX_NODE_TEXT_BYTES = 2_048
+/** Envoy appends the whole resource to some reasons. */
+export const MAX_REASON_BYTES = 2_048
+const MAX_TYPE_URL_BYTES = 256
+
+/** Cut before decoding: a slice of a string would keep all of it in memory. */
+const truncated = (bytes: Uint8Array, maxBytes: number): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, maxBytes)
+
+function nodeText(reader: BinaryReader, what: string): string {
+  const bytes = reader.bytes()
+  if (bytes.length > MAX_NODE_TEXT_BYTES) throw new Error(`${what} is longer than ${MAX_NODE_TEXT_BYTES} bytes`)
+  return truncated(bytes, MAX_NODE_TEXT_BYTES)
+}
 
 type Fields = Readonly<Record<number, (reader: BinaryReader) => void>>
 
@@ -55,20 +72,28 @@ export function readRequest(bytes: Uint8Array): ReadRequest {
   const subscribe: string[] = []
   const unsubscribe: string[] = []
   const initialVersions: Record<string, string> = {}
+  let names = 0
+  const counted = (reader: BinaryReader) => {
+    if (++names > MAX_NAMES_PER_REQUEST) throw new Error(`it names more than ${MAX_NAMES_PER_REQUEST} resources`)
+    return reader
+  }
   readFields(bytes, {
     1: (reader) => (node = reader.bytes()),
-    2: (reader) => (typeUrl = reader.string()),
-    3: (reader) => subscribe.push(reader.string()),
-    4: (reader) => unsubscribe.push(reader.string()),
+    2: (reader) => (typeUrl = truncated(reader.bytes(), MAX_TYPE_URL_BYTES)),
+    3: (reader) => subscribe.push(counted(reader).string()),
+    4: (reader) => unsubscribe.push(counted(reader).string()),
     5: (reader) => {
       let [name, version] = ['', '']
-      readFields(reader.bytes(), { 1: (each) => (name = each.string()), 2: (each) => (version = each.string()) })
+      readFields(counted(reader).bytes(), {
+        1: (each) => (name = each.string()),
+        2: (each) => (version = each.string()),
+      })
       Object.defineProperty(initialVersions, name, { value: version, enumerable: true, configurable: true })
     },
     6: (reader) => (responseNonce = reader.string()),
     7: (reader) => {
       refusal = ''
-      readFields(reader.bytes(), { 2: (each) => (refusal = each.string()) })
+      readFields(reader.bytes(), { 2: (each) => (refusal = truncated(each.bytes(), MAX_REASON_BYTES)) })
     },
   })
   return {
@@ -86,13 +111,13 @@ export function readRequest(bytes: Uint8Array): ReadRequest {
 /** @throws Error for bytes that are no node */
 export function readNode(bytes: Uint8Array): EnvoyNode {
   let id = ''
-  let metadata: Readonly<Record<string, unknown>> = {}
+  let nodeName = ''
   const numbers = [0, 0, 0]
   let hasVersion = false
   let tls = ''
   readFields(bytes, {
-    1: (reader) => (id = reader.string()),
-    3: (reader) => (metadata = readStruct(reader.bytes())),
+    1: (reader) => (id = nodeText(reader, 'the node ID')),
+    3: (reader) => (nodeName = structText(reader.bytes(), 'node_name')),
     8: (reader) =>
       readFields(reader.bytes(), {
         1: (build) => {
@@ -103,17 +128,35 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
             3: (each) => (numbers[2] = each.uint32()),
           })
         },
-        2: (facts) => {
-          const said = readStruct(facts.bytes())['ssl.version']
-          tls = typeof said === 'string' ? said : ''
-        },
+        2: (facts) => (tls = structText(facts.bytes(), 'ssl.version')),
       }),
   })
-  return { id, metadata, version: hasVersion ? numbers.join('.') : '', tls }
+  return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls }
 }
 
-const readStruct = (bytes: Uint8Array) =>
-  toJson(StructSchema, fromBinary(StructSchema, bytes)) as Readonly<Record<string, unknown>>
+/** One text field of a google.protobuf.Struct; empty where it has none. The rest is skipped, however large and deep. */
+function structText(struct: Uint8Array, key: string): string {
+  let text = ''
+  readFields(struct, {
+    1: (reader) => {
+      const entry = reader.bytes()
+      if (truncated(fieldOf(entry, 1), key.length + 1) !== key) return
+      readFields(fieldOf(entry, 2), { 3: (value) => (text = nodeText(value, `"${key}"`)) })
+    },
+  })
+  return text
+}
+
+const NO_BYTES = new Uint8Array()
+
+function fieldOf(message: Uint8Array, number: number): Uint8Array {
+  let found: Uint8Array = NO_BYTES
+  readFields(message, { [number]: (reader) => (found = reader.bytes()) })
+  return found
+}
+
+/** The message inside of what resourceBytes() wrote: the response's resource, its `Any`, and the value of that. */
+export const messageBytes = (resource: Uint8Array): Uint8Array => fieldOf(fieldOf(fieldOf(resource, 2), 2), 2)
 
 /** It is used again, since a new one takes longer than what it writes. */
 const writer = new BinaryWriter()

@@ -170,7 +170,7 @@ function extensionOf(read: ReadExtension, isRequired: boolean, scope: Scope): Ex
 }
 
 /** The listeners that an extension is for, as far as that can be seen of one that makes no sense. */
-function directionOf({ Arguments }: RulesetExtension, upstream: string): Direction {
+export function directionOf({ Arguments }: RulesetExtension, upstream: string): Direction {
   const type = Arguments['ListenerType'] ?? Arguments['Listener']
   return upstream !== '' || type === 'outbound' ? 'outbound' : 'inbound'
 }

@@ -1,0 +1,203 @@
+/**
+ * Chooses what is sent in place of a resource that Envoy rejects. Pure. In this order:
+ *
+ * 1. its substitute, which has no access logs and optional extensions;
+ * 2. for a listener or route table, a version with only the parts at fault closed (isolation.ts);
+ * 3. nothing: Envoy keeps its last good version. A listener that fails closed is removed.
+ */
+import type { ResourceKind } from '../resources/kinds.ts'
+import { divided, isDivisible } from './divided.ts'
+import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, Refusal, Treatment } from './exchange.ts'
+import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
+import type { Subscription } from './subscription.ts'
+
+type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
+
+/** What a proxy should have. */
+interface Desired {
+  readonly resources: EncodedResources
+  readonly substitutes: EncodedResources | undefined
+  readonly treatment: Treatment
+  readonly codec: ResourceCodec | undefined
+}
+
+interface Isolated {
+  readonly kind: DivisibleKind
+  readonly name: string
+  readonly isolation: Isolation
+  /** The last version that was offered. */
+  version?: string | undefined
+  /** The faults that takeFaults() has returned. */
+  reported: ReadonlySet<string>
+  /** Whether a probe has found a fault since. */
+  hasNews: boolean
+}
+
+const keyOf = (kind: ResourceKind, name: string) => `${kind} ${name}`
+
+/** Whether a listener has several filter chains, by the listener. */
+const sharedListeners = new WeakMap<EncodedResource, boolean>()
+
+export class Fallbacks {
+  #desired: Desired | undefined
+  readonly #isolated = new Map<string, Isolated>()
+
+  update(desired: Desired, subscriptions: Subscriptions): void {
+    this.#desired = desired
+    const { resources, substitutes } = desired
+    for (const [key, { kind, name }] of this.#isolated) if (!resources[kind].has(name)) this.#isolated.delete(key)
+    for (const [kind, subscription] of subscriptions) {
+      for (const name of subscription.rejections.keys()) {
+        const offered = [resources, substitutes].map((all) => all?.[kind].get(name)?.version)
+        offered.push(this.#isolated.get(keyOf(kind, name))?.version)
+        subscription.keepRejections(name, (version) => offered.includes(version))
+      }
+    }
+  }
+
+  get isolates(): boolean {
+    return this.#isolated.size > 0
+  }
+
+  get isSearching(): boolean {
+    return this.isolates && [...this.#isolated.values()].some(({ isolation }) => isolation.isSearching)
+  }
+
+  /** The resource of a name, or what replaces it; undefined where there is nothing to send, or not yet. */
+  offered(kind: ResourceKind, subscription: Subscription, name: string): EncodedResource | undefined {
+    const wanted = this.#desired?.resources[kind].get(name)
+    if (!wanted || (!this.isolates && !subscription.rejections.has(name))) return wanted
+    const plain = this.#desired?.substitutes?.[kind].get(name)
+    const whole = [wanted, plain].find((each) => each && !subscription.isRejected(each))
+    if (!isDivisible(kind) || (whole && !this.#isolated.has(keyOf(kind, name)))) return whole
+    const isolated = this.#isolatedOf(kind, subscription, wanted, plain)
+    if (!isolated) return undefined
+    const { isolation } = isolated
+    if (whole && !isolation.hasFaults) return whole
+    if (isolation.isSearching) return undefined
+    const { candidate } = isolation
+    isolated.version = candidate?.version
+    if (!candidate || !subscription.isRejected(candidate)) return candidate
+    isolation.search()
+    return undefined
+  }
+
+  /** Whether a listener is to be removed, because Envoy accepts no version and the last one would let denied callers in. */
+  isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
+    const wanted = this.#desired?.resources[kind].get(name)
+    if (kind !== 'listeners' || !wanted || !this.#desired?.treatment.failsClosed(kind, wanted)) return false
+    return !this.offered(kind, subscription, name) && !this.#isolated.get(keyOf(kind, name))?.isolation.isSearching
+  }
+
+  #isolatedOf(
+    kind: DivisibleKind,
+    { accepted }: Subscription,
+    wanted: EncodedResource,
+    plain: EncodedResource | undefined,
+  ): Isolated | undefined {
+    if (!this.#desired?.codec) return undefined
+    const { codec, treatment } = this.#desired
+    const { name } = wanted
+    const failsClosed = treatment.failsClosed(kind, wanted)
+    const keepsLastGood = kind === 'listeners' && !failsClosed
+    const versions = { wanted, plain, accepted: accepted.get(name), keepsLastGood }
+    const known = this.#isolated.get(keyOf(kind, name))
+    known?.isolation.update(versions)
+    if (known) return known
+    // The routes of one upstream stay together, unless Envoy would have none.
+    const isWhole =
+      kind === 'routes' ? !failsClosed && accepted.has(name) && !treatment.isShared(name) : !isShared(wanted, codec)
+    if (isWhole) return undefined
+    const isolation = new Isolation(kind, codec, versions)
+    const isolated = { kind, name, isolation, reported: new Set<string>(), hasNews: false }
+    this.#isolated.set(keyOf(kind, name), isolated)
+    return isolated
+  }
+
+  /** Forgets the faults of resources that Envoy has accepted whole. */
+  acked({ kind, resources }: DeltaResponse, subscription: Subscription): void {
+    if (!this.isolates && subscription.rejections.size === 0) return
+    for (const { name, version } of resources) {
+      const isWanted = this.#desired?.resources[kind].get(name)?.version === version
+      const key = keyOf(kind, name)
+      if (isWanted) subscription.rejections.delete(name)
+      if (isWanted || this.#isolated.get(key)?.isolation.hasFaults === false) this.#isolated.delete(key)
+    }
+  }
+
+  retry(subscriptions: Subscriptions): void {
+    for (const { rejections } of subscriptions.values()) {
+      for (const versions of rejections.values()) for (const each of versions) each.isDue = true
+    }
+    for (const { isolation } of this.#isolated.values()) isolation.retry()
+  }
+
+  /** The next probe that may be sent. Searches come before retries, and those for intentions first. */
+  nextTrial(maySend: (probe: EncodedResource) => boolean): Trial | undefined {
+    const rank = ({ kind, name, isolation }: Isolated) =>
+      (isolation.isSearching ? 0 : 2) + (this.#desired?.resources[kind].get(name)?.enforces ? 0 : 1)
+    for (const isolated of [...this.#isolated.values()].sort((a, b) => rank(a) - rank(b))) {
+      const trial = isolated.isolation.nextTrial()
+      if (!trial || !maySend(trial.probe)) continue
+      const settle = (reason: string | undefined) => {
+        const isFound = trial.settle(reason)
+        isolated.hasNews ||= isFound
+        return isFound
+      }
+      return { probe: trial.probe, settle }
+    }
+    return undefined
+  }
+
+  takeFaults(): readonly Refusal[] {
+    return [...this.#isolated.values()].flatMap((isolated) => {
+      const { kind, name, isolation, reported, hasNews } = isolated
+      if (!hasNews || isolation.isSearching) return []
+      const { faults } = isolation
+      isolated.hasNews = false
+      isolated.reported = new Set(faults)
+      return faults.filter((each) => !reported.has(each)).map((reason) => ({ kind, names: [name], reason }))
+    })
+  }
+
+  refusals(subscriptions: Subscriptions): readonly Refusal[] {
+    const parts = [...this.#isolated.values()].flatMap(({ kind, name, isolation }) =>
+      isolation.faults.map((reason) => ({ kind, names: [name], reason })),
+    )
+    const whole = [...subscriptions].flatMap(([kind, { rejections }]) =>
+      [...rejections].flatMap(([name, versions]) => {
+        const isolated = this.#isolated.get(keyOf(kind, name))
+        // The faults of its parts explain why the resource as a whole is rejected.
+        const shown = versions.filter(({ version }) => !isolated?.isolation.hasFaults || version === isolated.version)
+        return [...new Set(shown.map(({ reason }) => reason))].map((reason) => ({ kind, names: [name], reason }))
+      }),
+    )
+    return [...parts, ...whole]
+  }
+
+  /** The clusters that last good versions still send traffic to, with their members and endpoints. */
+  clustersInUse(subscriptions: Subscriptions): ReadonlySet<string> {
+    const names = new Set<string>()
+    for (const kind of ['listeners', 'routes'] as const) {
+      const subscription = subscriptions.get(kind)
+      if (!subscription || (subscription.rejections.size === 0 && !this.isolates)) continue
+      for (const resource of subscription.accepted.values())
+        for (const name of resource?.clusters ?? []) names.add(name)
+    }
+    for (const name of names) {
+      const { clusters = [], children = [] } = subscriptions.get('clusters')?.leaving.get(name) ?? {}
+      for (const each of [...clusters, ...children]) names.add(each)
+    }
+    return names
+  }
+}
+
+function isShared(listener: EncodedResource, codec: ResourceCodec): boolean {
+  let shared = sharedListeners.get(listener)
+  if (shared === undefined) {
+    const decoded = codec.decode('listeners', listener)
+    shared = divided('listeners', decoded).parts.length > ('default_filter_chain' in decoded ? 1 : 2)
+    sharedListeners.set(listener, shared)
+  }
+  return shared
+}

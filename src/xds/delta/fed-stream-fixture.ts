@@ -1,0 +1,54 @@
+/**
+ * For tests: one stream that serves the listeners and routes that a test gives it, without a server's validation before it.
+ */
+import type { GrpcCall } from '#net'
+import type { Listener, RouteConfiguration } from '../resources/kinds.ts'
+import { DeltaStream } from './delta-stream.ts'
+import { ResourceEncoder } from './encoder.ts'
+import { FAILING_CLOSED } from './treatment.ts'
+import { readRequest, responseBytes } from './wire.ts'
+
+export { httpManager } from '../resources/http-manager.ts'
+export type { FilterChain, Route, RouteConfiguration } from '../resources/kinds.ts'
+export { addressOf } from '../resources/values.ts'
+
+const OUTBOUND = { ...FAILING_CLOSED, failsClosed: () => false }
+
+/** Treats its listeners as outbound ones. */
+export class FedStream {
+  readonly stream = new DeltaStream()
+  readonly #encoder: ResourceEncoder
+  #changed = Promise.withResolvers<void>()
+
+  private constructor(encoder: ResourceEncoder) {
+    this.#encoder = encoder
+  }
+
+  static async load(): Promise<FedStream> {
+    return new FedStream(await ResourceEncoder.load())
+  }
+
+  feed(listeners: readonly Listener[], routes: readonly RouteConfiguration[]): void {
+    const all = { secrets: [], clusters: [], endpoints: [], listeners, routes }
+    const encoded = this.#encoder.encode(all, undefined, () => undefined, OUTBOUND)
+    this.stream.update(encoded, undefined, OUTBOUND, this.#encoder)
+    this.#changed.resolve()
+  }
+
+  async *serve({ messages }: GrpcCall): AsyncGenerator<Buffer> {
+    void this.#listen(messages).catch(() => undefined)
+    for (;;) {
+      this.#changed = Promise.withResolvers()
+      yield* this.stream.next().map(responseBytes)
+      await this.#changed.promise
+    }
+  }
+
+  async #listen(messages: GrpcCall['messages']): Promise<void> {
+    for await (const message of messages) {
+      const { kind, ...request } = readRequest(message)
+      if (kind) this.stream.request({ kind, ...request })
+      this.#changed.resolve()
+    }
+  }
+}

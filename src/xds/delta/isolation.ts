@@ -1,0 +1,276 @@
+/**
+ * Finds the parts of a listener or route table for which Envoy rejects it, and makes a version with only these closed. Pure.
+ *
+ * Envoy's reasons do not say which part is at fault, so the parts are bisected. The trials go into a probe listener that takes no
+ * traffic: a trial under the real name would close healthy services for a moment. Each probe holds all parts that are known to be
+ * valid, so that of two parts that conflict the one stays that Envoy had first.
+ *
+ * Source: docs/protocol/xds.md §8.
+ */
+import { hash } from 'node:crypto'
+import { type Divided, divided, isOpen, type Part, PROBE, probeOf } from './divided.ts'
+import type { ResourceEncoder } from './encoder.ts'
+import type { DivisibleKind, EncodedResource } from './exchange.ts'
+
+export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>
+
+/** One form of a part. */
+interface Form {
+  /** Equal for equal content in any version of the resource. */
+  readonly id: string
+  readonly value: object
+  /** What becomes of the part in this form, for reports. */
+  readonly outcome: string
+}
+
+/** The versions of a resource that forms are taken from. */
+export interface Versions {
+  readonly wanted: EncodedResource
+  /** Without access logs and optional extensions. */
+  readonly plain: EncodedResource | undefined
+  /** The last one that Envoy has ACKed on this stream. */
+  readonly accepted: EncodedResource | undefined
+  /** Whether a rejected part may stay as it is in `accepted`. */
+  readonly keepsLastGood: boolean
+}
+
+/** A probe, and what is learned from Envoy's response. */
+export interface Trial {
+  readonly probe: EncodedResource
+  /** @param reason - undefined for an ACK @returns whether a part was found to be at fault */
+  readonly settle: (reason: string | undefined) => boolean
+}
+
+/** A resource in parts, with the ID of each and a key that finds it in other versions. */
+interface Analysis extends Divided {
+  readonly ids: readonly string[]
+  readonly keys: readonly string[]
+}
+
+/** The replicas of a gateway get the same resources. */
+const analyses = new WeakMap<EncodedResource, Analysis>()
+
+/** Envoy begins its reason with the name of the listener, which would only confuse here. */
+const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${PROBE}: `)
+
+const hashOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
+
+/** Makes equal texts distinct. */
+function numbered(texts: readonly string[]): string[] {
+  const seen = new Map<string, number>()
+  return texts.map((text) => {
+    const count = seen.get(text) ?? 0
+    seen.set(text, count + 1)
+    return `${text} ${count}`
+  })
+}
+
+/** The isolation of one resource on one stream. */
+export class Isolation {
+  readonly #kind: DivisibleKind
+  readonly #codec: ResourceCodec
+  #versions: Versions
+  #analysis: Analysis
+  /** By part: its forms, the best first. A part without one that Envoy accepts is left out. */
+  #forms: readonly (readonly Form[])[] = []
+  #valid = new Set<string>()
+  /** With Envoy's reasons. */
+  #rejected = new Map<string, string>()
+  /** Rejected forms that are to be tried again. */
+  #due = new Set<string>()
+  /** How many suspects the next probe holds; 0 checks the parts that count as valid, since a file may be gone. Undefined: no search. */
+  #span: number | undefined
+  #candidate: { readonly resource: EncodedResource | undefined } | undefined
+  /** The version that the last search ended with. If Envoy rejects that, no part is at fault: a port may be taken. */
+  #verified: string | undefined
+
+  constructor(kind: DivisibleKind, codec: ResourceCodec, versions: Versions) {
+    this.#kind = kind
+    this.#codec = codec
+    this.#versions = versions
+    this.#analysis = this.#analysisOf(versions.wanted)
+    this.#listForms(true)
+  }
+
+  /** Verdicts on parts that have not changed stay. */
+  update(versions: Versions): void {
+    const before = this.#versions
+    const { wanted, plain, accepted, keepsLastGood } = versions
+    const isSame = wanted === before.wanted && plain === before.plain && keepsLastGood === before.keepsLastGood
+    if (isSame && accepted === before.accepted) return
+    this.#versions = versions
+    this.#analysis = this.#analysisOf(wanted)
+    this.#listForms(accepted !== before.accepted)
+  }
+
+  get isSearching(): boolean {
+    return this.#span !== undefined
+  }
+
+  /** Whether the wanted version has a part that Envoy is known to reject. */
+  get hasFaults(): boolean {
+    return this.#analysis.ids.some((id) => this.#rejected.has(id))
+  }
+
+  /** Each part at fault: what became of it, and Envoy's reason. */
+  get faults(): readonly string[] {
+    const chosen = this.#chosen()
+    return this.#analysis.parts.flatMap(({ label }, index) => {
+      const reason = this.#rejected.get(this.#analysis.ids[index]!)
+      return reason === undefined ? [] : [`${label} ${chosen[index]?.outcome ?? 'is left out'}: ${reason}`]
+    })
+  }
+
+  /** The resource with the best form of each part that is not known to be rejected; undefined where nothing is left of it. */
+  get candidate(): EncodedResource | undefined {
+    if (!this.hasFaults) return this.#versions.wanted
+    if (!this.#candidate) {
+      const { assemble, serves } = this.#analysis
+      const choice = this.#chosen().map((form) => form?.value)
+      this.#candidate = { resource: serves(choice) ? this.#codec.encodeOne(this.#kind, assemble(choice)) : undefined }
+    }
+    return this.#candidate.resource
+  }
+
+  /** Envoy rejects the candidate: begins a search, unless there is nothing more to find. */
+  search(): void {
+    if (this.#span === undefined && this.candidate?.version !== this.#verified) this.#span = 0
+  }
+
+  /** Has all parts at fault tried again. */
+  retry(): void {
+    this.#due = new Set(this.#rejected.keys())
+    this.#verified = undefined
+  }
+
+  /** The next probe; undefined where there is nothing to find out. */
+  nextTrial(): Trial | undefined {
+    const chosen = this.#chosen()
+    if (this.#span === undefined) return this.#retrial(chosen)
+    if (this.#span === 0 && chosen[0] && this.#valid.size > 0) {
+      return this.#trial(chosen, [0], () => {
+        this.#valid.clear()
+        return false
+      })
+    }
+    const suspects = [...chosen.keys()].filter((index) => this.#isSuspect(chosen, index))
+    if (suspects.length === 0) {
+      this.#span = undefined
+      this.#verified = this.candidate?.version
+      return undefined
+    }
+    // Parts follow those that contain them, so none is tried without its parent.
+    const tried = suspects.slice(0, this.#span || suspects.length)
+    return this.#trial(chosen, tried, (reason) => {
+      if (tried.length > 1) {
+        this.#span = tried.length >> 1
+        return false
+      }
+      this.#rejected.set(chosen[tried[0]!]!.id, reason.replace(PROBE_PREFIX, '').trim())
+      this.#candidate = undefined
+      return true
+    })
+  }
+
+  #retrial(chosen: readonly (Form | undefined)[]): Trial | undefined {
+    if (this.#due.size === 0) return undefined
+    for (const [index, forms] of this.#forms.entries()) {
+      const form = forms.find((each) => each === chosen[index] || this.#due.has(each.id))
+      if (!form || form === chosen[index] || !this.#isContained(chosen, index)) continue
+      return this.#trial(chosen.with(index, form), [index], () => {
+        this.#due.delete(form.id)
+        return false
+      })
+    }
+    this.#due.clear()
+    return undefined
+  }
+
+  /** @param tried - the parts that the probe holds besides the valid ones */
+  #trial(
+    chosen: readonly (Form | undefined)[],
+    tried: readonly number[],
+    onRejected: (reason: string) => boolean,
+  ): Trial {
+    const added = new Set([0, ...tried, ...tried.map((index) => this.#analysis.parts[index]?.parent ?? 0)])
+    const choice = chosen.map((form, at) =>
+      form && (added.has(at) || this.#valid.has(form.id)) ? form.value : undefined,
+    )
+    const probe = this.#codec.encodeOne('listeners', probeOf(this.#kind, this.#analysis.assemble(choice)))
+    const settle = (reason: string | undefined): boolean => {
+      // After the ACK of one half the span stays, since the part at fault is in the other.
+      if (this.#span === 0 || (this.#span !== undefined && reason !== undefined)) this.#span = Infinity
+      if (reason !== undefined) return onRejected(reason)
+      for (const { id } of tried.flatMap((index) => chosen[index] ?? [])) {
+        this.#valid.add(id)
+        this.#due.delete(id)
+        if (this.#rejected.delete(id)) this.#candidate = undefined
+      }
+      return false
+    }
+    return { probe, settle }
+  }
+
+  #chosen(): (Form | undefined)[] {
+    return this.#forms.map((forms) => forms.find(({ id }) => !this.#rejected.has(id)))
+  }
+
+  #isSuspect(chosen: readonly (Form | undefined)[], index: number): boolean {
+    const form = chosen[index]
+    return form !== undefined && !this.#valid.has(form.id) && this.#isContained(chosen, index)
+  }
+
+  /** Whether all that contains a part is open, so that the part is in the resource at all. */
+  #isContained(chosen: readonly (Form | undefined)[], index: number): boolean {
+    const { parts } = this.#analysis
+    const parent = parts[index]?.parent
+    return parent === undefined || (isOpen(parts[parent]!, chosen[parent]?.value) && this.#isContained(chosen, parent))
+  }
+
+  /** @param isNewlyAccepted - whether the parts of the accepted version are to count as valid */
+  #listForms(isNewlyAccepted: boolean): void {
+    const { plain, accepted, keepsLastGood } = this.#versions
+    const { parts, ids, keys } = this.#analysis
+    const others = [
+      this.#formsByKey(plain, 'has no access logs and optional extensions'),
+      this.#formsByKey(keepsLastGood ? accepted : undefined, 'keeps its last good version'),
+    ]
+    this.#forms = parts.map(({ value, closed }, index) => {
+      const id = ids[index]!
+      const forms = [
+        { id, value, outcome: '' },
+        ...others.flatMap((byKey) => byKey.get(keys[index]!) ?? []),
+        ...closed.map((each, at) => ({ id: `${id} closed ${at}`, value: each, outcome: 'is closed' })),
+      ]
+      return forms.filter((form, at) => forms.findIndex((each) => each.id === form.id) === at)
+    })
+    const present = new Set(this.#forms.flat().map(({ id }) => id))
+    const acked = isNewlyAccepted && accepted ? this.#analysisOf(accepted).ids : []
+    this.#valid = new Set([...this.#valid, ...acked].filter((id) => present.has(id) && !this.#rejected.has(id)))
+    this.#rejected = new Map([...this.#rejected].filter(([id]) => present.has(id)))
+    this.#candidate = undefined
+  }
+
+  #formsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Form> {
+    if (!resource) return new Map()
+    const { parts, ids, keys } = this.#analysisOf(resource)
+    // A part that is closed in that version is no open form of this one.
+    const isClosed = ({ value, closed }: Part) => closed.some((each) => hashOf(each) === hashOf(value))
+    return new Map(
+      parts.flatMap((part, at) => (isClosed(part) ? [] : [[keys[at]!, { id: ids[at]!, value: part.value, outcome }]])),
+    )
+  }
+
+  #analysisOf(resource: EncodedResource): Analysis {
+    const known = analyses.get(resource)
+    if (known) return known
+    const division = divided(this.#kind, this.#codec.decode(this.#kind, resource))
+    const { parts } = division
+    const hashes = parts.map(({ value }) => hashOf(value))
+    // A route is validated together with its virtual host.
+    const ids = numbered(parts.map(({ parent = 0 }, at) => (parent > 0 ? hashes[parent]! + hashes[at] : hashes[at]!)))
+    const analysis = { ...division, ids, keys: numbered(parts.map(({ label }) => label)) }
+    analyses.set(resource, analysis)
+    return analysis
+  }
+}

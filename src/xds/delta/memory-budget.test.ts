@@ -1,0 +1,104 @@
+/**
+ * What clients can make a server keep, on real gRPC streams.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import { systemClock as clock, Metrics, silentLogger } from '#base'
+import { GRPC_STATUS, serveGrpc } from '#net'
+import type { Rulesets } from '#rulesets'
+import { federation } from '../../endpoints/datacenters-fixture.ts'
+import { GrpcTestCall, grpcSession } from '../../net/grpc-fixture.ts'
+import { rulesetsOf } from '../../rulesets/rulesets-fixture.ts'
+import { ConnectedProxies } from '../connected-proxies.ts'
+import { typeUrlOf } from '../messages.ts'
+import { DELTA_PATH } from '../on-demand.ts'
+import { ResourceEncoder } from './encoder.ts'
+import { ANONYMOUS_LIMITS, AUTHENTICATED_LIMITS, MemoryBudget, StreamBudgets, StreamMemory } from './memory-budget.ts'
+import { serveDelta } from './serve-delta.ts'
+import { MAX_NAMES_PER_REQUEST, MAX_NODE_TEXT_BYTES, MAX_REASON_BYTES, readRequest } from './wire.ts'
+
+const text = (field: number, value: string | Uint8Array) =>
+  new BinaryWriter().tag(field, WireType.LengthDelimited).bytes(Buffer.from(value)).finish()
+const request = (id: string, fields: readonly Uint8Array[] = []) =>
+  Buffer.concat([text(1, text(1, id)), text(2, typeUrlOf('envoy.config.endpoint.v3.ClusterLoadAssignment')), ...fields])
+const names = (prefix: string, count: number, bytes: number) =>
+  Array.from({ length: count }, (_, at) => text(3, `${prefix}-${at}-`.padEnd(bytes, 'x')))
+const EXHAUSTED = String(GRPC_STATUS.resourceExhausted)
+
+/** A server whose only valid token is `proxy`. */
+async function served(context: TestContext) {
+  const datacenters = await federation(['dc1'], { clock })
+  const rulesets: Rulesets = rulesetsOf(datacenters.of('dc1')).proxies
+  rulesets.writerOf = async (token) => (token === 'proxy' ? token : undefined)
+  const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
+  const encoder = ResourceEncoder.load()
+  const dependencies = { rulesets, proxies, encoder: () => encoder, clock, log: silentLogger }
+  const options = { remote: { address: '127.0.0.1', port: 0 }, streamed: new Set([DELTA_PATH]) }
+  const server = createServer((socket) => serveGrpc(socket, (call) => serveDelta(dependencies, call), options))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  context.after(() => {
+    server.close()
+    rulesets.close()
+    return datacenters.close()
+  })
+  return (token = '') => {
+    const session = grpcSession(connect((server.address() as AddressInfo).port, '127.0.0.1'))
+    context.after(() => session.destroy())
+    return new GrpcTestCall(session, DELTA_PATH, undefined, { 'x-consul-token': token })
+  }
+}
+
+test('streams without a token are ended at their limits, and a large Envoy with one is not', async (context) => {
+  const open = await served(context)
+  const large = open('proxy')
+  const versions = Array.from({ length: 10_000 }, (_, at) =>
+    text(5, Buffer.concat([text(1, String(at).padEnd(120, 'x')), text(2, 'v'.repeat(64))])),
+  )
+  large.send(request('not-registered-yet', [...versions, ...names('large', 10_000, 120)]))
+  large.send(request('not-registered-yet', names('more', 10_000, 120)))
+
+  const subscribing = open()
+  for (let round = 0; round < 6; round++) subscribing.send(request('stranger', names(String(round), 1_000, 1_000)))
+  assert.equal((await subscribing.end()).status, EXHAUSTED)
+
+  const announced = Buffer.from([0, 0, 0, 0, 0])
+  announced.writeUInt32BE(ANONYMOUS_LIMITS.streamBytes, 1)
+  const unfinished = Array.from({ length: 5 }, () => open())
+  for (const { stream } of unfinished) stream.write(announced)
+  assert.equal((await Promise.race(unfinished.map((each) => each.end()))).status, EXHAUSTED)
+
+  const named = open('proxy')
+  named.send(request('x'.repeat(MAX_NODE_TEXT_BYTES + 1)))
+  assert.equal((await named.end()).status, String(GRPC_STATUS.invalidArgument))
+
+  large.stream.end()
+  assert.equal((await large.end()).status, String(GRPC_STATUS.ok))
+})
+
+test('a request has a limited number of names, and the reason of a NACK is cut', () => {
+  assert.throws(() => readRequest(Buffer.concat(Array(MAX_NAMES_PER_REQUEST + 1).fill(text(3, '')))), /more than/)
+  assert.equal(readRequest(text(7, text(2, 'x'.repeat(100_000)))).refusal?.length, MAX_REASON_BYTES)
+})
+
+test('the client that holds the most makes room for another, and cannot open more streams', () => {
+  const budget = new MemoryBudget({ totalBytes: 30, streamBytes: 20, floorBytes: 10 })
+  const evicted: number[] = []
+  for (const index of [1, 2, 3]) budget.open('greedy', () => evicted.push(index)).hold(0)
+  assert.throws(() => budget.open('greedy', () => undefined).hold(0), /too much memory/)
+  const other = budget.open('other', () => assert.fail('it holds less'))
+  other.hold(0)
+  assert.deepEqual(evicted, [3])
+  other.close()
+  budget.open('greedy', () => undefined).hold(0)
+  assert.deepEqual(evicted, [3])
+})
+
+test('a proxy is not charged for the names of its own configuration, but for others', () => {
+  const memory = new StreamMemory(new StreamBudgets(), 'proxy', true, () => assert.fail('it is alone'))
+  memory.granted(100_000)
+  memory.keeps(2 * AUTHENTICATED_LIMITS.streamBytes)
+  assert.throws(() => memory.keeps(5 * AUTHENTICATED_LIMITS.streamBytes), /too much memory/)
+})

@@ -1,0 +1,43 @@
+/**
+ * The other resources that a resource depends on, which decide when it may be sent. They are found by field name, so that the
+ * resources of extensions and escape hatches are covered too.
+ */
+import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
+import { OPEN_CONNECTIONS } from '../resources/open-connections.ts'
+import type { EncodedResource } from './exchange.ts'
+
+type References = Pick<EncodedResource, 'children' | 'clusters' | 'enforces'>
+
+const NONE: References = { children: [], clusters: [], enforces: false }
+
+export function referencesOf(kind: ResourceKind, name: string, resource: object): References {
+  if (kind === 'secrets' || kind === 'endpoints') return NONE
+  if (kind === 'clusters') {
+    const { type, eds_cluster_config: eds, cluster_type: custom }: Cluster = resource
+    return { ...found(custom), children: type === 'EDS' ? [eds?.service_name || name] : NONE.children }
+  }
+  const { traffic_direction: direction }: Listener = resource
+  const references = found(resource)
+  return { ...references, enforces: references.enforces || direction === 'INBOUND' || name === OPEN_CONNECTIONS }
+}
+
+function found(root: unknown): References {
+  const children = new Set<string>()
+  const clusters = new Set<string>()
+  let enforces = false
+  /** @param key - the field that holds the value, or the list that it is in */
+  const visit = (value: unknown, key: string, outerKey: string): void => {
+    if (typeof value === 'string') {
+      if (key === 'route_config_name') children.add(value)
+      else if (key === '@type') enforces ||= value.includes('.rbac.')
+      else if (CLUSTER_FIELDS.has(key) || (key === 'name' && outerKey === 'clusters')) clusters.add(value)
+    } else if (Array.isArray(value)) for (const each of value) visit(each, key, outerKey)
+    else if (typeof value === 'object' && value !== null) {
+      for (const [inner, each] of Object.entries(value)) visit(each, inner, key)
+    }
+  }
+  visit(root, '', '')
+  return { children: [...children], clusters: [...clusters], enforces }
+}
+
+const CLUSTER_FIELDS: ReadonlySet<string> = new Set(['cluster', 'clusters', 'cluster_name'])

@@ -1,0 +1,130 @@
+/**
+ * Invalid routes, virtual hosts and filter chains, as stored or replicated entries can make them: a real Envoy serves all others.
+ *
+ * The stream is fed directly, since a server rejects such entries when they are written.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { request } from 'node:http'
+import { type AddressInfo, createServer } from 'node:net'
+import { after, test } from 'node:test'
+import { freePorts } from '#local'
+import { serveGrpc } from '#net'
+import { DELTA_PATH } from '#xds'
+import {
+  addressOf,
+  FedStream,
+  type FilterChain,
+  httpManager,
+  type Route,
+  type RouteConfiguration,
+} from '../../src/xds/delta/fed-stream-fixture.ts'
+import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { eventually } from '../support/eventually.ts'
+import { TestBed } from '../support/federation.ts'
+
+const LOOPBACK = '127.0.0.1'
+const bed = new TestBed()
+after(() => bed.stop())
+
+type Hosts = NonNullable<RouteConfiguration['virtual_hosts']>
+
+const route = (match: Route['match'] | string, status: number, more: Route = {}): Route => ({
+  match: typeof match === 'string' ? { prefix: match } : (match ?? {}),
+  direct_response: { status },
+  ...more,
+})
+const SETS_HOST = { request_headers_to_add: [{ header: { key: 'host', value: 'other' } }] }
+
+/** Takes the connections to one address. */
+const chain = (address_prefix: string, statPrefix: string, only: Route): FilterChain => ({
+  filter_chain_match: { prefix_ranges: [{ address_prefix, prefix_len: 32 }] },
+  filters: [
+    httpManager({
+      statPrefix,
+      protocol: 'http',
+      routes: { virtual_hosts: [{ name: 'all', domains: ['*'], routes: [only] }] },
+    }),
+  ],
+})
+
+for (const [name, binary] of [
+  ['newest', ENVOY],
+  ['oldest', OLD_ENVOY],
+] as const) {
+  test(`only the parts at fault are closed, from the start and later: the ${name} Envoy`, async (context) => {
+    const [port = 0] = await freePorts(1)
+    const fed = await FedStream.load()
+    const tell = (virtual_hosts: Hosts, chains: readonly FilterChain[]) => {
+      const listener = {
+        ...{ name: 'shared', address: addressOf({ Address: '0.0.0.0', Port: port }), filter_chains: chains },
+        default_filter_chain: { filters: [httpManager({ statPrefix: 'rest', protocol: 'http', routes: 'shared' })] },
+      }
+      fed.feed([listener], [{ name: 'shared', virtual_hosts, validate_clusters: true }])
+    }
+    const server = createServer((socket) =>
+      serveGrpc(socket, (call) => fed.serve(call), {
+        remote: { address: LOOPBACK, port: 0 },
+        streamed: new Set([DELTA_PATH]),
+      }),
+    )
+    await once(server.listen(0, LOOPBACK), 'listening')
+    context.after(() => server.close())
+    const status = async (path: string, headers = {}, host = LOOPBACK): Promise<number> => {
+      const [response] = await once(request({ host, port, path, headers, agent: false }).end(), 'response')
+      return response.resume().statusCode
+    }
+
+    const hosts = (shop: number): Hosts => [
+      { name: 'twin', domains: ['one.test'], routes: [route('/', 201)] },
+      { name: 'other twin', domains: ['One.test', 'two.test'], routes: [route('/', 202)] },
+      {
+        name: 'all',
+        domains: ['*'],
+        routes: [
+          route({ safe_regex: { regex: '/blog/(?!admin).*' } }, 201),
+          route({ safe_regex: { regex: '*.php' } }, 201),
+          route('/blog/images', 202),
+          route('/wiki', 201, SETS_HOST),
+          { match: { prefix: '/lost' }, route: { cluster: 'unknown' } },
+          route('/unwritable', 201, { per_request_buffer_limit_bytes: -1 }),
+          route('/shop', shop),
+          route('/', 200),
+        ],
+      },
+    ]
+    tell(hosts(201), [
+      chain('127.0.0.2', 'api', route('/', 201)),
+      chain('127.0.0.3', 'bad', route('/', 201, SETS_HOST)),
+    ])
+    const datacenter = { name, ports: { grpc: (server.address() as AddressInfo).port } }
+    const envoy = await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'shared', binary })
+    await eventually('shop is served', async () => assert.equal(await status('/shop'), 201))
+    const paths = ['/blog/post', '/blog/images', '/wiki', '/lost', '/unwritable', '/']
+    assert.deepEqual(await Promise.all(paths.map((path) => status(path))), [503, 202, 503, 503, 503, 200])
+    assert.deepEqual([await status('/', { host: 'one.test' }), await status('/', { host: 'two.test' })], [201, 503])
+    assert.equal(await status('/', {}, '127.0.0.2'), 201)
+    await assert.rejects(status('/', {}, '127.0.0.3'), 'it does not fall through to the default chain')
+    assert.equal(fed.stream.refusals.length, 6)
+
+    tell(hosts(202), [
+      chain('127.0.0.2', 'squatter', route('/', 203)),
+      chain('127.0.0.2', 'api', route('/', 201)),
+      chain('127.0.0.3', 'bad', route('/', 202)),
+    ])
+    await eventually('shop has changed', async () => assert.equal(await status('/shop'), 202))
+    await eventually('the chain is fixed', async () => assert.equal(await status('/', {}, '127.0.0.3'), 202))
+    assert.equal(await status('/', {}, '127.0.0.2'), 201, 'an address stays with the chain that had it')
+
+    tell(hosts(202), [
+      chain('127.0.0.2', 'api', route('/', 204, SETS_HOST)),
+      chain('127.0.0.3', 'bad', route('/', 203)),
+    ])
+    await eventually('the other chain has changed', async () => assert.equal(await status('/', {}, '127.0.0.3'), 203))
+    assert.equal(await status('/', {}, '127.0.0.2'), 201, 'an outbound chain keeps its last good version')
+    await eventually('the probe is gone', async () =>
+      assert.doesNotMatch(String((await envoy.admin.request('GET', '/listeners')).body), /probe/),
+    )
+    await envoy.program.stop()
+  })
+}
