@@ -12,7 +12,8 @@ RUN node scripts/build.mjs --out /release
 # The member of etcd that each of several servers runs.
 FROM quay.io/coreos/etcd:v3.5.21 AS etcd
 
-FROM node:24-bookworm-slim
+# The version that package.json pins: on any other the HTTP fast path is off, and reader threads serve only DNS.
+FROM node:24.24.0-bookworm-slim
 # Leads the connections of injected pods to their sidecars.
 RUN apt-get update && apt-get install --yes --no-install-recommends nftables && rm -rf /var/lib/apt/lists/*
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd
