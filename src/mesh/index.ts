@@ -83,7 +83,7 @@ export {
 } from './rulesets/build-upstream.ts'
 export { collectorQuestion, collectorSocket } from './rulesets/collector.ts'
 export type * from './rulesets/edge-ruleset.ts'
-export { type EndpointSources, gatewayOf } from './rulesets/endpoints.ts'
+export { type EndpointSources, gatewayOf, wholeService } from './rulesets/endpoints.ts'
 export { buildEntranceRuleset, type EntrancePlan } from './rulesets/entrance.ts'
 export { allExposed, applicationId, exposesChecks } from './rulesets/exposed.ts'
 export { FREEBIND_WAN, isFreebind } from './rulesets/gateway-binds.ts'

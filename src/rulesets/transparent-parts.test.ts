@@ -158,6 +158,24 @@ test('nobody takes the calls of another service by registering its address', asy
   })
 })
 
+test('a service keeps its cluster IP when a redirect or an empty subset routes its requests elsewhere', async () => {
+  await world({}, async ({ write, told }) => {
+    const TaggedAddresses = { virtual: ServiceAddress.of({ Address: '10.96.0.1', Port: 80 }) }
+    await write((tx) => tx.putService(NODE, sidecar('api', {}, { TaggedAddresses })))
+    const Subsets = { v2: { Filter: 'Service.Meta.version == v2' } }
+    for (const [resolver, cluster] of [
+      [{ Redirect: { Service: 'next' } }, 'next.'],
+      [{ Subsets, DefaultSubset: 'v2' }, 'v2.api.'],
+    ] as const) {
+      await write((tx) => tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', ...resolver })))
+      await eventually(`requests go to ${cluster}`, async () =>
+        (await told()).ruleset.Clusters.some(({ Name }) => Name.startsWith(cluster)),
+      )
+      assert.equal(called((await told()).ruleset)['api'], '10.96.0.1,240.0.0.2')
+    }
+  })
+})
+
 test('an address that is given to another service leads there', async () => {
   await world({}, async ({ write, told }) => {
     await write((tx) => {

@@ -30,6 +30,7 @@ import {
   type UpstreamQuestion,
   upstreamChain,
   upstreamOf,
+  wholeService,
 } from '#mesh'
 import type { ChainPart, PartFactory } from './part-factory.ts'
 import { DerivedPart, type FollowedPart, NamedParts, REMOTE_PATIENCE_MS, type TablePart } from './parts.ts'
@@ -49,6 +50,20 @@ const chainKey = (question: UpstreamQuestion): string =>
 
 /** By the chain, its instances and gateways. */
 const led = new MadeOnce<LedTo>()
+
+/** By the chain, which belongs to one question. */
+const watched = new MadeOnce<readonly DiscoveryTarget[]>()
+
+/** The targets of a chain. A transparent upstream also needs the service's own instances, whose addresses the application dials. */
+const watchedTargets = (
+  { name, port, datacenter, isOptional }: UpstreamQuestion,
+  chain: CompiledDiscoveryChain,
+  here: string,
+): readonly DiscoveryTarget[] =>
+  watched.get([chain], () => [
+    ...Object.values(chain.Targets ?? {}).flatMap((target) => target ?? []),
+    ...(isOptional && port === '' && datacenter === here ? [wholeService(name, datacenter)] : []),
+  ])
 
 /** The parts of all upstreams of one proxy. */
 export class UpstreamParts {
@@ -82,16 +97,14 @@ export class UpstreamParts {
       const part = this.#chains.of(key, () => this.#factory.chain(key))
       return part.get((tx) => chainOf(entrySource(tx), question))
     })
-    const instances = await this.#instancesOf(chains)
+    const targets = questions.map((question, index) => watchedTargets(question, chains[index]!, datacenter))
+    const instances = await this.#instancesOf(targets.flat())
     const gateways = this.#gatewaysOf(chains)
     return questions.map((question, index) => {
       const chain = chains[index]!
       const ofTarget = (target: DiscoveryTarget) => instances.get(nameOf(target)) ?? NONE
       const ofDatacenter = (name: string) => gateways.get(name) ?? NONE
-      const inputs = [
-        ...Object.values(chain.Targets ?? {}).flatMap((target) => (target ? [ofTarget(target)] : [])),
-        ...gatewayDatacenters(chain, datacenter).map(ofDatacenter),
-      ]
+      const inputs = [...targets[index]!.map(ofTarget), ...gatewayDatacenters(chain, datacenter).map(ofDatacenter)]
       const upstream = this.#upstreams
         .of(question.listener.Name, () => new DerivedPart())
         .get([question, chain], () => upstreamOf(question, chain))
@@ -111,15 +124,10 @@ export class UpstreamParts {
    * The instances of all targets that are reached without a gateway. A target of which nothing is known yet is PENDING: its datacenter may
    * be silent, and what intentions say must not wait for that.
    */
-  async #instancesOf(
-    chains: readonly CompiledDiscoveryChain[],
-  ): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
+  async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
     const { datacenter } = this.#factory.here
-    const targets = chains.flatMap((chain) => Object.values(chain.Targets ?? {}))
     const direct = new Map(
-      targets.flatMap((target) =>
-        target && gatewayOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [],
-      ),
+      targets.flatMap((target) => (gatewayOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [])),
     )
     this.#instances.keepOnly(direct.keys())
     this.#unseen = [...direct.values()].flatMap(({ Service, Datacenter }) => {

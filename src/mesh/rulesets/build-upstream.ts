@@ -80,7 +80,7 @@ export function ledTo(
   // The addresses of instances stand for the service as a whole.
   let known: InstanceAddresses | undefined
   const addresses = () => {
-    known ??= port === '' ? addressesOf(name, datacenter, chain, sources) : { shared: [], own: [] }
+    known ??= port === '' ? addressesOf(name, datacenter, sources) : { shared: [], own: [] }
     return known
   }
   return frozen({ clusters: [...clusters.values()], addresses })

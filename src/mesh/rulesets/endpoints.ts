@@ -5,7 +5,7 @@
  */
 import { isIP } from 'node:net'
 import { canonicalHost, MadeInStretches } from '#base'
-import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, ServiceAddress } from '#codec'
+import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { portProblem } from '../entries/field-checks.ts'
 import type { RulesetEndpoint } from './ruleset.ts'
 
@@ -110,17 +110,13 @@ const SHARED_TAG = 'virtual'
 /** Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second IP. */
 const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
 
-/** Where a chain leads elsewhere, the service's own instances are not known, and have no addresses here. */
-export function addressesOf(
-  name: string,
-  datacenter: string,
-  { Targets }: CompiledDiscoveryChain,
-  sources: EndpointSources,
-): InstanceAddresses {
-  const own = Object.values(Targets ?? {}).find(
-    (target) => target?.Service === name && target.Datacenter === datacenter && datacenter === sources.datacenter,
-  )
-  const instances = own ? sources.instances(own) : []
+/** All instances of a service in a datacenter, whatever its chain routes to. */
+export const wholeService = (Service: string, Datacenter: string): DiscoveryTarget =>
+  DiscoveryTarget.of({ Service, Datacenter })
+
+/** The addresses come from the service's own instances, so that a redirect or a subset does not take its cluster IP away. */
+export function addressesOf(name: string, datacenter: string, sources: EndpointSources): InstanceAddresses {
+  const instances = datacenter === sources.datacenter ? sources.instances(wholeService(name, datacenter)) : []
   // A terminating gateway has the calls of many services at its address.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
   const distinct = (addresses: readonly (string | undefined)[]) =>
