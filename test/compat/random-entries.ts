@@ -80,7 +80,7 @@ export interface TestPorts {
 }
 
 /** One value in this many is an odd one. */
-const ODD_ONE_IN = 7
+const ODD_ONE_IN = 10
 
 /** Makes the bodies of writes. */
 export class RandomEntries {
@@ -184,7 +184,7 @@ export class RandomEntries {
   #number = (ordinary: number) => this.#odd(ordinary, NUMBERS)
   #duration = () => this.#odd('2s', DURATIONS)
   #header = () => this.#odd('x-a', HEADERS)
-  #host = () => (this.#oneIn(2) ? this.#pick(HOSTS) : `${this.#pick(['a', 'b', 'c', 'd'])}.test`)
+  #host = () => (this.#oneIn(3) ? this.#pick(HOSTS) : `${this.#pick(['a', 'b', 'c', 'd'])}.test`)
   #pattern = () => this.#some(() => this.#pick(PATTERN_PARTS), 3).join('')
   #format = () => this.#odd(this.#some(() => this.#pick(FORMAT_PARTS)).join(''), TEXTS)
   #method = () => this.#odd('GET', ['get', '*', '(', 'A|B', 'M-SEARCH', ...TEXTS])
