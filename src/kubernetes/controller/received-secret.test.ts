@@ -2,12 +2,15 @@
  * What a secondary is told of a federation secret that does not fit it.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
-import { codeOf } from '#base'
+import { codeOf, ManualClock } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { FederationSecret } from '#federation'
+import { Progress } from '../api/progress.ts'
 import { secretData } from '../api/resources.ts'
-import { type Expected, readReceivedSecret, secretProblems } from './received-secret.ts'
+import { type Expected, primaryAnswer, readReceivedSecret, secretProblems } from './received-secret.ts'
 
 const ca = createCertificateAuthority()
 const other = createCertificateAuthority()
@@ -59,4 +62,19 @@ test('readReceivedSecret() names the Secret and the key that is missing', () => 
     () => readReceivedSecret(found),
     (error) => codeOf(error) === 'SECRET_KEY_MISSING' && /"consul-federation": key "caKey"/.test(String(error)),
   )
+})
+
+test('waiting for mesh gateways of the primary that do not respond does not count as stuck', async (context) => {
+  const silent = createServer((socket) => context.after(() => socket.destroy())).listen(0, '127.0.0.1')
+  context.after(() => silent.close())
+  await once(silent, 'listening')
+  const primaryGateways = [`127.0.0.1:${(silent.address() as AddressInfo).port}`]
+  const secret = { ...SECRET, serverConfig: { primaryDatacenter: 'dc1', primaryGateways } }
+  const clock = new ManualClock(0, Date.now())
+  const progress = new Progress(clock)
+  const answer = progress.track(() => primaryAnswer(secret, EXPECTED, { clock, signal: context.signal }))
+  await once(silent, 'connection')
+  await clock.advance(60_000)
+  assert.deepEqual(await answer, { is: 'silent' })
+  assert.ok(progress.stalledMs < 60_000)
 })

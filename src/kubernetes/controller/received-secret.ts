@@ -7,6 +7,7 @@ import { createCertificate } from '#codec'
 import { type FederationSecret, parseFederationSecret, secretFlaws } from '#federation'
 import { dialTls, netError } from '#net'
 import { secretNames } from '../api/object-names.ts'
+import { externalWait } from '../api/progress.ts'
 import type { Secret } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ControllerSettings } from './settings.ts'
@@ -140,7 +141,7 @@ export async function primaryAnswer(
     if (at === undefined) continue
     const dial = { ...at, identity, servername, verifyName: servername, alpn: 'consul/rpc-multi', timeoutMs: DIAL_MS }
     try {
-      const socket = await dialTls({ ...dial, clock, signal })
+      const socket = await externalWait(dialTls({ ...dial, clock, signal }))
       socket.destroy()
       return { is: 'right' }
     } catch (error) {
