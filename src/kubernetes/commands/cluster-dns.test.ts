@@ -74,6 +74,7 @@ function cluster(maps: Record<string, Data>, coreDnsPod?: object) {
     maps,
     get: async <T>([kind, name = '']: readonly string[]) => {
       if (kind === 'deployment') return (coreDnsPod && { spec: { template: { spec: coreDnsPod } } }) as T | undefined
+      if (kind === 'service') return (name === 'kube-dns' ? { spec: { clusterIP: '10.96.0.10' } } : undefined) as T
       return (maps[name] && { metadata: { annotations: annotations[name] }, data: maps[name] }) as T | undefined
     },
     kubectl: async ([verb, , name = '', ...rest]: readonly string[]) => {
@@ -173,9 +174,18 @@ test('a NodeLocal DNSCache that keeps queries from the datacenter is reported', 
   const bypassed = cluster({ coredns: { Corefile: COREFILE }, 'node-local-dns': cache(usual) })
   await assert.rejects(forwardDomain(HERE, bypassed), { code: 'DNS_NODE_LOCAL' })
   assert.match((await forwardingProblem(HERE, bypassed))?.text ?? '', /NodeLocal DNSCache/)
-  for (const more of [usual + block('consul', HERE.address), block('.', '10.0.0.10')]) {
+  for (const more of [
+    usual + block('consul', HERE.address),
+    usual + block('consul', '192.0.2.1:8600'),
+    usual.replace('    forward', '    forward consul 192.0.2.1\n    forward'),
+    block('.', '10.0.0.10'),
+    block('.', 'dns://10.0.0.10:53'),
+    block('.', '10.96.0.10'),
+  ]) {
     bypassed.maps['node-local-dns'] = cache(more)
-    assert.equal(await isForwarded(HERE, bypassed), true)
+    assert.equal(await isForwarded(HERE, bypassed), true, more)
   }
+  bypassed.maps['node-local-dns'] = cache(block('.', '10.96.0.10 192.0.2.53'))
+  assert.equal(await isForwarded(HERE, bypassed), false)
   assert.equal(await forwardDomain(HERE, cluster({ 'kube-dns': {}, 'node-local-dns': cache(usual) })), true)
 })

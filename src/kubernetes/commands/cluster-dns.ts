@@ -18,6 +18,8 @@ const NAMESPACE = 'kube-system'
 const CUSTOM = 'coredns-custom'
 /** The ConfigMap of NodeLocal DNSCache, as the Kubernetes addon and as Kubespray name it. */
 const NODE_LOCAL = ['node-local-dns', 'nodelocaldns']
+/** The names that the Service of the cluster's DNS has. */
+const DNS_SERVICES = ['kube-dns', 'kube-dns-upstream', 'coredns']
 /** On the ConfigMap of kube-dns, whose JSON has no comments: the stub domains that this program has written. */
 const WRITTEN = 'hanse/stub-domains'
 
@@ -171,11 +173,20 @@ async function apply(edits: readonly Edit[], tools: Tools): Promise<boolean> {
   return changes.length > 0
 }
 
+/** An upstream of `forward` without the default scheme and port. */
+const hostOf = (upstream: string): string => upstream.replace(/^(?:dns:\/\/)?(?:\[(.*)\]|([^:]*))(?::53)?$/, '$1$2')
+
+async function clusterIpOf(service: string, tools: Tools): Promise<string | undefined> {
+  const found = await tools.get<Service>(['service', service, '--namespace', NAMESPACE]).catch(() => undefined)
+  return found?.spec?.clusterIP
+}
+
 /**
  * The ConfigMap of a NodeLocal DNSCache that keeps queries for a domain from the datacenter; undefined where none does.
  *
  * By default the cache sends only the cluster's own zones to the cluster's DNS, and all others to the resolver of the node. It also
- * follows the stub domains of kube-dns.
+ * follows the stub domains of kube-dns. An operator's own rule for the domain is trusted: it may lead through a load balancer or
+ * another resolver.
  */
 async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
   for (const name of NODE_LOCAL) {
@@ -184,12 +195,19 @@ async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools
     const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools)))
     if (String(stubs?.[domain]) === address) continue
     const blocks = parseCorefile(text)?.blocks ?? []
-    const upstreamsOf = (zone: string) => argumentsOf('forward', blockFor(zone, blocks))?.slice(1)
+    const root = blockFor('.', blocks)
     const labels = zoneOf(domain).split('.')
-    const zones = [...labels.map((_, at) => labels.slice(at).join('.')), '.']
-    const upstreams = zones.map(upstreamsOf).find((each) => each !== undefined) ?? []
-    const clusterDns = upstreamsOf('in-addr.arpa') ?? upstreamsOf('cluster.local') ?? []
-    const reaching = [address, `${address}:53`, `[${address}]:53`, '__PILLAR__CLUSTER__DNS__', ...clusterDns]
+    const zones = labels.map((_, at) => labels.slice(at).join('.'))
+    const hasOwnRule =
+      zones.some((zone) => blockFor(zone, blocks) !== undefined) ||
+      root?.directives.some(([plugin, from = '']) => plugin === 'forward' && zones.includes(zoneOf(from)))
+    if (hasOwnRule) continue
+    const upstreamsOf = (zone: string) => argumentsOf('forward', blockFor(zone, blocks))?.slice(1).map(hostOf) ?? []
+    const reaching = [
+      ...[address, '__PILLAR__CLUSTER__DNS__', ...upstreamsOf('in-addr.arpa'), ...upstreamsOf('cluster.local')],
+      ...(await Promise.all(DNS_SERVICES.map((service) => clusterIpOf(service, tools)))),
+    ]
+    const upstreams = upstreamsOf('.')
     if (upstreams.length === 0 || !upstreams.every((each) => reaching.includes(each))) return name
   }
   return undefined
