@@ -158,7 +158,7 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 86400
-          # Must fail sooner than a server can start, or "helm install --wait" could return before the bootstrap token works.
+          # Fails quickly once a server that was stuck gets a node, so that "helm install --wait" waits for access control again.
           readinessProbe:
             httpGet: { path: /healthz, port: webhook, scheme: HTTPS }
             periodSeconds: 2

@@ -53,7 +53,7 @@ export class AdmissionServer {
         namespace === settings.namespace && isExemptInReleaseNamespace(pod)
           ? { allowed: true }
           : pods.admit(pod, namespace))
-    const probes = { isReady: () => this.#isReady(), stuck: () => this.#stuck() }
+    const probes = { isReady: () => this.#isReady(dependencies.clock.wallMs()), stuck: () => this.#stuck() }
     this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod, probes })
     const run = async () => {
       await secrets.ready
@@ -112,9 +112,10 @@ export class AdmissionServer {
     const pods = new ObjectCache<Pod>({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
   }
 
-  #isReady(): boolean {
+  #isReady(wallMs: number): boolean {
     const isAdmitting = this.#pending.size === 0
-    return isControllerReady({ isAdmitting, isBootstrapped: this.#isBootstrapped, serverPods: this.#serverPods })
+    const facts = { isAdmitting, isBootstrapped: this.#isBootstrapped, serverPods: this.#serverPods }
+    return isControllerReady(facts, wallMs)
   }
 
   #stuck(): readonly string[] {

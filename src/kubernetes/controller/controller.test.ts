@@ -12,7 +12,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { runController } from './controller.ts'
-import { BOOTSTRAPPED } from './readiness.ts'
+import { BOOTSTRAPPED, isControllerReady } from './readiness.ts'
 import { ControllerSettings } from './settings.ts'
 
 const ADMISSION = '/apis/admissionregistration.k8s.io/v1'
@@ -79,7 +79,7 @@ test('the controller writes caBundle into webhook configurations that come late 
   }
 })
 
-test('at the first installation readiness waits for access control only while a server pod has a node', async (context) => {
+test('at the first installation readiness waits for access control unless a server pod is stuck without a node', async (context) => {
   const kube = await KubeServer.start(context)
   kube.put(MUTATING, manifest(MUTATING))
   kube.put(SERVER_POD, serverPod({}))
@@ -91,6 +91,14 @@ test('at the first installation readiness waits for access control only while a 
   kube.put(SERVER_POD, serverPod({ nodeName: 'node' }))
   await eventually('it holds Helm back', async () => (await probe('/healthz')) === 503)
   assert.equal(await probe('/livez'), 200)
+})
+
+test('a server pod makes the controller ready early only after a long wait for a node, even if others have one', () => {
+  const pod = (spec: object) => ({ metadata: { name: 'server', creationTimestamp: '1970-01-01T00:00:00Z' }, spec })
+  const facts = { isAdmitting: true, isBootstrapped: false, serverPods: [pod({ nodeName: 'node' }), pod({}), pod({})] }
+  assert.equal(isControllerReady({ ...facts, serverPods: [pod({})] }, 10_000), false)
+  assert.equal(isControllerReady(facts, 10_000), false)
+  assert.equal(isControllerReady(facts, 60_000), true)
 })
 
 test('after a restart of the cluster the controller is ready before the servers are', async (context) => {
