@@ -36,11 +36,11 @@ an agent starts with on this machine, if its ports are free and its directories 
     try {
       const { config, warnings } = loadConfig({ paths, args: flags })
       readNamedFiles(config, systemClock)
-      checkNotConsulData(config)
+      const ofConsul = checkNotConsulData(config)
       await checkPrograms(config, signal)
       const { dataDir, encrypt, disableKeyringFile } = config
       const unused = disableKeyringFile ? undefined : await unusedKeyWarning(dataDir, encrypt)
-      for (const warning of [...warnings, ...(unused === undefined ? [] : [unused])]) warn(warning)
+      for (const warning of [...warnings, ofConsul, unused]) if (warning !== undefined) warn(warning)
     } catch (error) {
       const isPart = flags.length === 0 && isReadable(() => holdDefinitionsOnly(paths))
       const hint = isPart ? SERVICES_ONLY : error instanceof HanseError ? (error.hint ?? '') : ''

@@ -1,6 +1,6 @@
 /** Servers on an etcd that the user runs: with TLS, out of reach, and with data that is not theirs. */
 import assert from 'node:assert/strict'
-import { mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { freePorts } from '#local'
@@ -45,6 +45,16 @@ test('servers share a named etcd with TLS, live through its absence, and leave a
   await Promise.all([s1.serves(), s2.serves()])
   await s1.put('a', '1')
   await s2.has('a', '1')
+
+  // The Raft data of Consul is rejected only where the server would start an empty datacenter.
+  mkdirSync(join(s5.dataDir, 'raft'), { recursive: true })
+  writeFileSync(join(s5.dataDir, 'raft', 'raft.db'), '')
+  assert.match(await s5.refuses(named({ prefix: 'empty/' })), /Raft data of a Consul server/)
+  assert.equal(existsSync(join(s5.dataDir, 'serf')), false)
+  s5.start(named())
+  await s5.serves()
+  await s5.has('a', '1')
+  await s5.program.stop('SIGTERM')
 
   const base64 = (text: string) => Buffer.from(text).toString('base64')
   const put = async (key: string, value: string) => {

@@ -10,7 +10,7 @@ import { agentError } from '../agent-errors.ts'
 import { etcdRecordState } from '../etcd/record.ts'
 import { begunMs } from '../node-id.ts'
 import type { Started } from '../started.ts'
-import { dataLeftBehind } from '../store/location.ts'
+import { checkExternalStore, dataLeftBehind } from '../store/location.ts'
 import { OneDataSet } from '../store/one-data-set.ts'
 import { needsOthers, openStore, openWithOthers } from '../store/open-store.ts'
 import type { OpenStore } from '../store/options.ts'
@@ -35,7 +35,7 @@ export interface CoreData {
  * server out of the data directory.
  *
  * @returns undefined where the servers of the datacenter keep the store together
- * @throws STORE_ codes
+ * @throws DATA_OF_CONSUL, STORE_ codes
  */
 export async function openOwnStore(
   options: CoreOptions,
@@ -47,7 +47,10 @@ export async function openOwnStore(
     return { engine, renew: () => () => {}, close: () => engine.close() }
   }
   if (needsOthers(options.config)) return undefined
-  return started.add(await openStore(options, dependencies), (store) => store.close())
+  const store = started.add(await openStore(options, dependencies), (opened) => opened.close())
+  // Before gossip starts, which would join with the identity of Consul's server and write to its files.
+  if (options.config.store.kind === 'named-etcd') await checkExternalStore(store.engine, options.dataDir)
+  return store
 }
 
 /** Opens the data of the datacenter, once it is clear that there is no other. @throws OTHER_DATA, DATA_ELSEWHERE, STORE_ codes */

@@ -12,21 +12,23 @@ import { checkNotConsulData } from './location.ts'
 const root = mkdtempSync(join(tmpdir(), 'hanse-location-'))
 after(() => rmSync(root, { recursive: true }))
 
-function check(files: readonly string[], ...args: string[]): void {
+function check(files: readonly string[], ...args: string[]): string | undefined {
   const dataDir = mkdtempSync(join(root, 'data-'))
   for (const file of files) {
     mkdirSync(dirname(join(dataDir, file)), { recursive: true })
     writeFileSync(join(dataDir, file), '')
   }
-  checkNotConsulData(loadConfig({ args: ['-server', '-bind=127.0.0.1', `-data-dir=${dataDir}`, ...args] }).config)
+  return checkNotConsulData(
+    loadConfig({ args: ['-server', '-bind=127.0.0.1', `-data-dir=${dataDir}`, ...args] }).config,
+  )
 }
 
 test("Consul's Raft data is accepted only where Hanse has run beside it", () => {
   const externalEtcd = '-hcl=store { etcd { endpoints = ["http://127.0.0.1:2379"] } }'
   assert.throws(() => check(['raft/raft.db', 'node-id']), { code: 'DATA_OF_CONSUL' })
-  assert.throws(() => check(['raft/raft.db'], externalEtcd), { code: 'DATA_OF_CONSUL' })
+  assert.match(check(['raft/raft.db'], externalEtcd) ?? '', /starts only if etcd already has data/)
   check(['raft/raft.db', 'store/store.db'])
   check(['raft/raft.db', 'etcd.json'])
-  check(['raft/raft.db', 'recovery.token'], externalEtcd)
+  assert.equal(check(['node-id'], externalEtcd), undefined)
   check(['node-id', 'serf/local.snapshot'])
 })

@@ -10,11 +10,10 @@ import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock, Logger, Metrics } from '#base'
 import { State } from '#state'
-import { type Content, type Engine, openSqlite } from '#store'
+import { type Content, type Engine, META_PREFIX, openSqlite } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { etcdRecordState } from '../etcd/record.ts'
-import { hasRecoveryToken } from '../recovery-token.ts'
 
 /** Whether a data directory has data of a server, in whichever store. */
 export function hasServerData(dataDir: string): boolean {
@@ -24,17 +23,33 @@ export function hasServerData(dataDir: string): boolean {
 /** What a Consul server keeps its Raft log in: BoltDB, or the WAL backend. */
 const CONSUL_RAFT_LOGS = ['raft.db', 'wal']
 
+/** Whether a data directory has the Raft log of a Consul server, and no store of Hanse. */
+function hasOnlyConsulData(dataDir: string): boolean {
+  if (dataDir === '' || hasServerData(dataDir)) return false
+  return CONSUL_RAFT_LOGS.some((name) => existsSync(join(dataDir, 'raft', name)))
+}
+
 /**
  * Rejects the data directory of a Consul server. Hanse cannot read it, and would start an empty datacenter with that server's
  * identity, which secondaries would then replicate. A directory in which Hanse has run already is accepted.
  *
+ * @returns a warning where only the external etcd can tell: see checkExternalStore()
  * @throws DATA_OF_CONSUL
  */
-export function checkNotConsulData({ dataDir, store }: Pick<RuntimeConfig, 'dataDir' | 'store'>): void {
-  if (dataDir === '' || !CONSUL_RAFT_LOGS.some((name) => existsSync(join(dataDir, 'raft', name)))) return
-  // With an external etcd, the recovery token is the only file that Consul does not write as well.
-  if (hasServerData(dataDir) || (store.kind === 'named-etcd' && hasRecoveryToken(dataDir))) return
-  throw agentError('DATA_OF_CONSUL', { path: dataDir })
+export function checkNotConsulData({ dataDir, store }: Pick<RuntimeConfig, 'dataDir' | 'store'>): string | undefined {
+  if (!hasOnlyConsulData(dataDir)) return undefined
+  if (store.kind !== 'named-etcd') throw agentError('DATA_OF_CONSUL', { path: dataDir })
+  return `data_dir "${dataDir}" holds the Raft data of a Consul server: the server starts only if etcd already has data of Hanse (see docs/moving-from-consul.md)`
+}
+
+/** Rejects an empty external store beside the data of a Consul server. @throws DATA_OF_CONSUL, STORE_ codes */
+export async function checkExternalStore(engine: Engine, dataDir: string): Promise<void> {
+  if (!hasOnlyConsulData(dataDir)) return
+  let hasData = false
+  await engine.load((records) => {
+    hasData ||= records.some(({ key }) => !key.startsWith(META_PREFIX))
+  })
+  if (!hasData) throw agentError('DATA_OF_CONSUL', { path: dataDir })
 }
 
 /** The store to open, and the data to move into it first, where there is some. */
