@@ -64,7 +64,7 @@ async function replicated(context: TestContext) {
   await until('the tokens are replicated', () => has(REPLICATION) && has(OTHER))
   await dc2.state.write((tx) => void tx.putAclToken(token(LOCAL, { Local: true, Policies: link(POLICY) })))
   return {
-    ...{ all, dc2, copies, audits, inPrimary, until, has },
+    ...{ all, dc2, clock, copies, audits, inPrimary, until, has },
     reads: async (secret: string) => (await dc2.endpoints.rightsOf(secret)).allows.keyRead('k'),
     useToken(secret: string) {
       replicationToken = secret
@@ -144,4 +144,21 @@ test('errors other than "not found" revoke nothing', async (context) => {
   await inPrimary((tx) => tx.deleteAclToken(REPLICATION))
   await until('audits have failed', () => audits.failed >= 2)
   assert.deepEqual([MANAGEMENT, REPLICATION, SERVICE].map(has), [true, true, true])
+})
+
+test('audits of many tokens are limited to 100 reads a second on average', async (context) => {
+  const { dc2, clock, inPrimary, until, has } = await replicated(context)
+  const secrets = Array.from({ length: 3_000 }, (_, n) => id(100 + n))
+  for (let from = 0; from < secrets.length; from += 100) {
+    await inPrimary((tx) => secrets.slice(from, from + 100).map((secret) => tx.putAclToken(token(secret, {}))))
+  }
+  await until('all tokens are replicated', () => secrets.every(has))
+  const tokenReads = () => dc2.sent.filter(({ method }) => method === 'ACL.TokenRead').length
+  await inPrimary((tx) => tx.deleteAclToken(REPLICATION))
+  await until('an audit has started', () => tokenReads() > 0)
+  // The clock stands still, so the duration of the audit does not lengthen the pause.
+  await eventually('it has read every token', () => tokenReads() > secrets.length + 4)
+  const [reads, endedMs] = [tokenReads(), clock.nowMs()]
+  await until('the next audit has started', () => tokenReads() > reads + 100)
+  assert.ok(clock.nowMs() - endedMs >= 30_000)
 })

@@ -33,6 +33,8 @@ import type { Round } from './replication.ts'
 const BATCH_SIZE = 16
 /** Shortest pause between two audits. A long audit is followed by a pause of its own length, to bound the load on the primary. */
 const MIN_PAUSE_MS = 2_000
+/** Limits a secondary to 100 reads a second on average: secondaries share the replication token, so all audit at the same time. */
+const PAUSE_PER_READ_MS = 10
 /** Failures other than a denial start an audit only after this time: most are a leader election in the primary. */
 const TRANSIENT_FAILURE_MS = 10_000
 /** How often tokens are read again because one of their policies or roles changed during the audit. */
@@ -64,6 +66,8 @@ export class TokenAudit {
   readonly #dependencies: TokenAuditDependencies
   #running: AbortController | undefined
   #notBeforeMs = Number.NEGATIVE_INFINITY
+  /** The reads of the current audit. */
+  #reads = 0
 
   constructor(dependencies: TokenAuditDependencies) {
     this.#dependencies = dependencies
@@ -85,6 +89,7 @@ export class TokenAudit {
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, log, term, copies, confirmPrimary } = this.#dependencies
     const startedMs = clock.nowMs()
+    this.#reads = 0
     let since: number | undefined
     try {
       since = await term.begin()
@@ -100,7 +105,8 @@ export class TokenAudit {
       if (federationError.is(error, 'REPLICATED_ELSEWHERE')) term.end(since)
       log.debug('token audit failed', { error: messageOf(error) })
     } finally {
-      this.#notBeforeMs = clock.nowMs() + Math.max(MIN_PAUSE_MS, clock.nowMs() - startedMs)
+      const pauseMs = Math.max(MIN_PAUSE_MS, clock.nowMs() - startedMs, this.#reads * PAUSE_PER_READ_MS)
+      this.#notBeforeMs = clock.nowMs() + pauseMs
       this.#running = undefined
     }
   }
@@ -177,6 +183,7 @@ export class TokenAudit {
   async #read(own: ACLToken, round: Round): Promise<ExpandedToken | 'revoked' | 'unreadable'> {
     const { endpoints, primaryDatacenter: Datacenter } = this.#dependencies
     round.signal.throwIfAborted()
+    this.#reads++
     const bySecret = { TokenID: own.SecretID, TokenIDType: 'secret', Expanded: true }
     const args = ACLTokenGetRequest.of({ Datacenter, ...bySecret, RequireConsistent: true })
     try {
