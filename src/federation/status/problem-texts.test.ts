@@ -93,6 +93,8 @@ test('diagnoseNotCopied() warns about revocations where ACLs or intentions are n
   const messageOf = (type: string) => diagnoseNotCopied({ [type]: 'EOF' }, SECONDARY).Message
   for (const type of ['acl-tokens', 'config-entries']) assert.match(messageOf(type), /revocations do not arrive/)
   assert.doesNotMatch(messageOf('federation-states'), /revocations/)
+  const both = diagnoseNotCopied({ 'acl-tokens': 'ACL not found', 'config-entries': 'ACL not found' }, SECONDARY)
+  assert.match(both.Message, /revocations do not arrive for intentions and ACLs/)
 })
 
 test('diagnoseReplaced() names the cluster that was copied, where it had an ID and is another one', () => {

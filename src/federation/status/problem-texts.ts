@@ -146,10 +146,13 @@ export function diagnoseNotCopied(
   const types = new Map<string, string[]>()
   for (const [type, reason] of Object.entries(reasons)) types.set(reason, [...(types.get(reason) ?? []), type])
   const each = [...types].map(([reason, names]) => `${names.join(', ')}: ${reason}`)
-  const ofIntentions = 'config-entries' in reasons ? 'revocations do not arrive for intentions, and ' : ''
-  const revocations = Object.keys(reasons).some((type) => type.startsWith('acl-'))
-    ? 'revocations do not arrive (only global tokens are still checked against the primary, one by one), and '
-    : ofIntentions
+  const affected = [
+    ...('config-entries' in reasons ? ['intentions'] : []),
+    ...(Object.keys(reasons).some((type) => type.startsWith('acl-'))
+      ? ['ACLs (only global tokens are still checked against the primary, one by one)']
+      : []),
+  ]
+  const revocations = affected.length === 0 ? '' : `revocations do not arrive for ${affected.join(' and ')}, and `
   return {
     Code: 'NOT_COPIED',
     Message: `Copying from primary datacenter "${primaryDatacenter}": ${revocations}what changes there does not arrive in "${datacenter}": ${each.join('; ')}`,
