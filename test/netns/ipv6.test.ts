@@ -99,6 +99,10 @@ for (const { kind, suffix, ips } of [
       await until(node, `${get(`http://${host}:20200/metrics`)} | grep server_live`, /envoy_server_live/)
     })
 
+    test('a Job reaches the lifecycle endpoints at 127.0.0.1', async () => {
+      await until(web.machine, get('http://127.0.0.1:20600/graceful_startup'), /LIVE/)
+    })
+
     test('a plaintext request to the IPv6 address of a pod reaches Envoy, which rejects it', async () => {
       const { status, output } = await node.try(get(`http://${apiPod}:8080/`))
       assert.ok(status !== 0 && status !== CURL_REFUSED, output)

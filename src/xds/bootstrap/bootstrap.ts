@@ -177,7 +177,8 @@ function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, s
     ).map((each) => ({ ...each, filters })),
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
-      answersLifecycle === true ? { ...each, besides: LIFECYCLE } : each,
+      // Jobs call 127.0.0.1, in IPv6 pods too.
+      answersLifecycle === true ? { ...each, besides: LIFECYCLE, acceptsIPv4: true } : each,
     ),
   ]
 }

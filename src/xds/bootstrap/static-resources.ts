@@ -45,6 +45,8 @@ export interface ShownPath {
   readonly besides?: readonly Route[]
   /** What answers instead of the cluster. */
   readonly filters?: readonly HttpFilter[]
+  /** Whether a listener on `::` accepts IPv4 too, which is not Envoy's default. */
+  readonly acceptsIPv4?: boolean
 }
 
 /** A listener for single paths: the rest of the interface stays closed. */
@@ -64,9 +66,10 @@ export function pathListener(shown: ShownPath): Listener {
       { name: 'envoy.filters.http.router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) },
     ],
   })
+  const bothFamilies = { socket_address: { address: at.host, port_value: at.port, ipv4_compat: true } }
   return {
     name,
-    address: addressAt(at),
+    address: shown.acceptsIPv4 && at.host === '::' ? bothFamilies : addressAt(at),
     filter_chains: [{ filters: [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }] }],
   }
 }
