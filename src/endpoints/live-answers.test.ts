@@ -7,6 +7,8 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, Metrics } from '#base'
 import { QueryMeta } from '#codec'
 import type { Reading } from '#state'
+import { federation } from './fixture.ts'
+import { get as kvsGet } from './kv/kvs.ts'
 import {
   type ChangeOptions,
   changed,
@@ -278,6 +280,30 @@ test('the texts of questions and formats count, and one answer keeps few renderi
   const empty = answers.get(topic.question('b'))
   for (let n = 0; n < 5; n++) empty.bytes(`${n}`, () => Buffer.alloc(19_000))
   assert.equal(answers.size, 1, 'what has gone is no longer counted')
+})
+
+test('the lists of a reply count although nothing is rendered, and one long list still fits', () => {
+  const { answers, topic } = fixture({ answerBytes: 1_000_000 })
+  const list = (key: string, length: number): Question<QueryMeta> => {
+    const question = topic.question(key)
+    const value = { ...QueryMeta.of(), Nodes: Array.from({ length }, () => ({})) }
+    return { ...question, run: () => ({ ...question.run(), value }) }
+  }
+  for (let n = 0; n < 100; n++) answers.get(list(`${n}`, 380))
+  assert.equal(answers.size, 10)
+  assert.equal(answers.get(list('long', 10_000)).validity.outdated, false)
+})
+
+test('arguments that are not in the key count', async (context) => {
+  const servers = await federation(['dc1'], { limits: { answerBytes: 100_000 } })
+  context.after(() => servers.close())
+  const read = (Key: string, Token: string) =>
+    servers.of('dc1').endpoints.live(kvsGet, kvsGet.args.of({ Key, Token }))?.validity
+  const first = read('first', '')
+  for (let n = 0; n < 10; n++) read(`short/${n}`, '')
+  assert.equal(first?.outdated, false)
+  for (let n = 0; n < 10; n++) read(`long/${n}`, 'x'.repeat(10_000))
+  assert.equal(first?.outdated, true)
 })
 
 test('an answer pushed out of the cache stays with its waiters', async () => {

@@ -2,8 +2,8 @@
  * Live answers: one shared answer per question, good until something that it read changes.
  *
  * All who ask the same question get the same object and the same rendered bytes; all who wait for its change wait on
- * one run of the query. An answer is forgotten when it changes, when others are used more (bounded by count and by the
- * bytes rendered from it), but never taken from those who hold or wait for it.
+ * one run of the query. An answer is forgotten when it changes, when others are used more (bounded by count and by
+ * bytes), but never taken from those who hold or wait for it.
  */
 import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
@@ -17,13 +17,18 @@ import { askerAt, type ParkedWait, WaitPlaces } from './wait-places.ts'
 export interface LiveLimits {
   /** Answers kept for those who ask next. */
   readonly answers: number
-  /** Bytes rendered from the answers kept, and of the texts that these are known by. */
+  /** Memory for the cached answers: their keys, arguments, replies and renderings. */
   readonly answerBytes: number
   /** Requests that wait for a change, over all questions and clients. */
   readonly parkedWaiters: number
 }
 
 export const LIVE_LIMITS: LiveLimits = { answers: 8_192, answerBytes: 64 * 1024 * 1024, parkedWaiters: 50_000 }
+
+/** Approximate size of an item in a reply's list. Some queries build a new object for each. */
+const ITEM_BYTES = 256
+/** A reply counts for at most this share of the cache, so that a very long list can still be cached. */
+const MAX_REPLY_SHARE = 1 / 8
 
 /** Waiters answered per turn of the event loop, so that waking thousands does not hold up everything else. */
 const WAKE_CHUNK = 128
@@ -75,6 +80,8 @@ export interface Question<R extends QueryMeta> {
   readonly operation: string
   /** Whether the answer is never shared, because it depends on more than its reading tells (distances). */
   readonly volatile: boolean
+  /** The arguments that `run` keeps in memory, including those that are not in the key. */
+  readonly args?: object
   run(): Reading<R>
 }
 
@@ -281,15 +288,17 @@ export class LiveAnswers {
     if (waitedFor !== undefined && !waitedFor.validity.outdated) return ofQuestion(waitedFor)
     this.#drop(key)
     const answer = new Answer(this, question)
-    this.#keep(key, answer)
+    this.#keep(question, answer)
     return answer
   }
 
-  #keep(key: string, answer: Answer<QueryMeta>): void {
+  #keep({ key, args }: Question<QueryMeta>, answer: Answer<QueryMeta>): void {
     const unwatch = answer.watch.onFire(() => {
       if (this.#kept.get(key)?.answer === answer) this.#drop(key)
     })
-    const bytes = textBytes(key)
+    // A reply that is only filtered further, or read by DNS, is never rendered.
+    const replyBytes = Math.min(itemsOf(answer.reply) * ITEM_BYTES, this.#limits.answerBytes * MAX_REPLY_SHARE)
+    const bytes = textBytes(key) + textBytes(JSON.stringify(args) ?? '') + replyBytes
     this.#kept.set(key, { answer, unwatch, bytes })
     this.#keptBytes += bytes
     this.#evict()
@@ -370,6 +379,9 @@ export async function changed<R>(
   signal?.addEventListener('abort', onAbort, { once: true })
   return promise.finally(() => signal?.removeEventListener('abort', onAbort))
 }
+
+const itemsOf = (reply: object): number =>
+  Object.values(reply).reduce((sum: number, field) => sum + (Array.isArray(field) ? field.length : 0), 0)
 
 /** A key begins with its operation's name, so what stands under it is an answer of that operation. */
 function ofQuestion<R extends QueryMeta>(answer: Answer<QueryMeta>): Answer<R> {

@@ -36,6 +36,7 @@ export class Questions {
       key: questionKey(operation, args) + keyOf(rights),
       operation: operation.name,
       volatile: askerOf(args) !== '',
+      args,
       run: () => {
         // However many ways there are to narrow it, what a caller may see is looked up once.
         const from = answers.read(seen)
@@ -53,6 +54,7 @@ export class Questions {
       key: namedKey(operation, args) + (filter === undefined ? '' : keyOf(rights)),
       operation: operation.name,
       volatile: false,
+      args,
       run: () => {
         const named = namedOf(args)
         const reach = rights === ALL_RIGHTS ? 'all' : (reachOf?.(named, rights) ?? 'all')
