@@ -254,6 +254,15 @@ test('other clusters and routes go on changing while a cluster of DNS warms in p
   assert.deepEqual(whileWarming(stream, STALL_MS), ['clusters +api:2', 'routes +shared:2'])
 })
 
+test('a cluster that never gets warm is removed without its ACK', () => {
+  const stream = started({})
+  stream.update(resources({ clusters: ['dns'] }))
+  whileWarming(stream, 0)
+  stream.update(resources({}))
+  assert.deepEqual(whileWarming(stream, STALL_MS), [])
+  assert.deepEqual(whileWarming(stream, WARMING_MS), ['clusters -dns'])
+})
+
 test('a subscription to a name that is gone gets one response, though clusters are not ACKed', () => {
   const stream = started({})
   stream.update(resources({ clusters: ['brief'], endpoints: ['brief'] }))

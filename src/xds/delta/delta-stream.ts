@@ -147,7 +147,7 @@ export class DeltaStream {
     const responses = ORDER.flatMap((kind) => this.#changes(kind, resources) ?? [])
     responses.push(...this.#probe(resources))
     if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
-    if (responses.length > 0 || this.#isHolding || this.#isInFlight(ORDER)) return responses
+    if (responses.length > 0 || this.#isHolding || !this.#mayRemove()) return responses
     const inUse = this.#fallbacks.clustersInUse(this.#subscriptions)
     for (const kind of REFERRED) {
       const subscription = this.#subscriptions.get(kind)
@@ -162,6 +162,13 @@ export class DeltaStream {
   hasTaken(kind: ResourceKind, name: string): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['listeners', 'routes'])
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
+  }
+
+  /** The cluster that keeps Envoy from ACKing may be one of those that are to be removed. */
+  #mayRemove(): boolean {
+    if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
+    const inFlight = this.#subscriptions.get('clusters')?.inFlight ?? []
+    return inFlight.length < MAX_IN_FLIGHT && !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + WARMING_MS))
   }
 
   #isInFlight(kinds: readonly ResourceKind[]): boolean {
@@ -190,7 +197,8 @@ export class DeltaStream {
       : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
     const resources = subscription.nextBatch(ready)
     // Envoy would wait for these until its timeout, and withhold the ACK of clusters meanwhile.
-    const missing = [...subscription.awaited].filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
+    const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []
+    const missing = awaited.filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
     const isFirst = subscription.isWildcard && !subscription.isAnswered && subscription.known.size === 0
     const isEmpty = resources.length + removed.length + missing.length === 0
     if (isEmpty && !(isFirst && unsent.length === 0)) return undefined
@@ -241,12 +249,10 @@ export class DeltaStream {
   /** The next step of the search for parts that Envoy rejects. */
   #probe(all: EncodedResources): DeltaResponse[] {
     const listeners = this.#subscriptions.get('listeners')
-    if (!listeners || listeners.inFlight.length > 0) return []
-    const wasSearching = this.#fallbacks.isSearching
+    if (!this.#fallbacks.isolates || !listeners || listeners.inFlight.length > 0) return []
     const trial = this.#fallbacks.nextTrial((probe) => !this.#waitsForClusters(probe, all))
     if (trial) return [this.#send('listeners', listeners, [trial.probe], [], trial)]
-    if (!wasSearching || this.#fallbacks.isSearching) return []
-    // The search has just ended, so its result is unsent.
+    // A search may have ended just now, and its result is unsent.
     return (['listeners', 'routes'] as const).flatMap((kind) => this.#changes(kind, all) ?? [])
   }
 

@@ -135,7 +135,9 @@ export class Subscription {
   /** @returns the resource at fault, if it was alone in the response and its rejection is news */
   nacked({ resources, removed }: DeltaResponse, reason: string): EncodedResource | undefined {
     // Envoy may have applied any part of the response.
-    for (const name of removed) if (!this.known.has(name)) this.known.set(name, UNCERTAIN)
+    for (const name of removed) {
+      if (!this.known.has(name) && (this.isWildcard || this.names.has(name))) this.known.set(name, UNCERTAIN)
+    }
     for (const { name, version } of resources) if (this.known.get(name) === version) this.known.set(name, UNCERTAIN)
     const [first, ...others] = resources
     if (!first) return undefined
