@@ -2,7 +2,7 @@
  * Makes the parts of one proxy's ruleset. Operations are asked with the proxy's own token, so that it is told of no instance
  * which it could not read by itself.
  */
-import { messageOf } from '#base'
+import { type Logger, messageOf } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
 import type { CallOperation, ReadArgs, ReadOperation, Rights } from '#endpoints'
 import type { ReadTx } from '#state'
@@ -38,14 +38,31 @@ export interface PartOwner {
 /** The chain of an upstream. */
 export class ChainPart implements Endable {
   readonly #use: PartUse<TablePart<CompiledDiscoveryChain>>
+  readonly #log: Logger
+  #last: CompiledDiscoveryChain | undefined
 
-  constructor(use: PartUse<TablePart<CompiledDiscoveryChain>>) {
+  constructor(use: PartUse<TablePart<CompiledDiscoveryChain>>, log: Logger) {
     this.#use = use
+    this.#log = log
   }
 
-  /** @param compile - called when there is no chain, or an entry has changed that it was compiled from */
+  /**
+   * The chain, or its last valid version: replicated entries of one upstream must not hold back the proxy's intentions.
+   *
+   * @param compile - called when there is no chain, or an entry has changed that it was compiled from
+   */
   get(compile: (tx: ReadTx) => CompiledDiscoveryChain): CompiledDiscoveryChain {
-    return this.#use.part.get([], compile)
+    this.#last = this.#use.part.get([], (tx) => {
+      try {
+        return compile(tx)
+      } catch (error) {
+        if (!this.#last) throw error
+        const facts = { service: this.#last.ServiceName, error: messageOf(error) }
+        this.#log.warn('failed to compile a discovery chain: proxies keep its last valid version', facts)
+        return this.#last
+      }
+    })
+    return this.#last
   }
 
   end(): void {
@@ -101,7 +118,7 @@ export class PartFactory {
    */
   chain(key: string): ChainPart {
     const make = (onChange: () => void) => new TablePart<CompiledDiscoveryChain>(this.dependencies.state, onChange)
-    return new ChainPart(this.#commons.chains.use(key, this.#owner.onChange, make))
+    return new ChainPart(this.#commons.chains.use(key, this.#owner.onChange, make), this.dependencies.log)
   }
 
   /** Makes parts of the same rights that tell another function of their changes. */
