@@ -254,6 +254,14 @@ test('other clusters and routes go on changing while a cluster of DNS warms in p
   assert.deepEqual(whileWarming(stream, STALL_MS), ['clusters +api:2', 'routes +shared:2'])
 })
 
+test('intentions do not wait for the ACK of other listeners and routes', () => {
+  const stream = started({ listeners: ['!in>rules', 'out'], routes: ['!rules', 'api'] })
+  stream.update(resources({ listeners: ['!in>rules', 'out:2'], routes: ['!rules', 'api:2'] }))
+  assert.deepEqual(said(stream.next()), ['listeners +out:2', 'routes +api:2'])
+  stream.update(resources({ listeners: ['!in:2>rules', 'out:3'], routes: ['!rules:2', 'api:3'] }))
+  assert.deepEqual(said(stream.next()), ['listeners +in:2', 'routes +rules:2'])
+})
+
 test('a cluster that never gets warm is removed without its ACK', () => {
   const stream = started({})
   stream.update(resources({ clusters: ['dns'] }))

@@ -26,8 +26,10 @@ export const STALL_MS = 250
 export const WARMING_MS = 10_000
 /** How long a new cluster is left warming while its endpoints are not known. Envoy starts only after that. */
 export const PENDING_MS = 3_000
-/** Responses of clusters without an ACK. Of other types there is one. */
+/** Responses of clusters without an ACK. */
 const MAX_IN_FLIGHT = 128
+/** The same for listeners and for routes. All but the first hold intentions only. */
+const MAX_AHEAD = 4
 
 /** The state of one stream. */
 export class DeltaStream {
@@ -186,9 +188,7 @@ export class DeltaStream {
     const subscription = this.#subscriptions.get(kind)
     if (!subscription) return undefined
     if (subscription.inFlight.length > 0 && kind !== 'clusters') {
-      // The time that intentions have waited goes on counting.
-      if (isDivisible(kind) && this.#intentionsHeldSinceMs !== undefined) this.#holdsIntentions = true
-      return undefined
+      return isDivisible(kind) ? this.#intentionsAhead(kind, subscription, all) : undefined
     }
     const unsent = this.#unsent(kind, subscription, all)
     if (subscription.inFlight.length > 0 && (unsent.length === 0 || !this.#mayPipeline(subscription))) return undefined
@@ -202,11 +202,18 @@ export class DeltaStream {
     const isFirst = subscription.isWildcard && !subscription.isAnswered && subscription.known.size === 0
     const isEmpty = resources.length + removed.length + missing.length === 0
     if (isEmpty && !(isFirst && unsent.length === 0)) return undefined
-    const childKind = CHILD_KIND[kind]
-    const children = childKind && this.#subscriptions.get(childKind)
-    // Envoy waits for the children of what it gets, though it has had them before.
-    for (const resource of resources) for (const name of resource.children) children?.expect(name)
     return this.#send(kind, subscription, resources, [...removed, ...missing])
+  }
+
+  /** Intentions do not wait for the ACK of the response before: on a slow link it queues behind Envoy's large requests. */
+  #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
+    if (subscription.inFlight.length >= MAX_AHEAD || subscription.isBisecting) return undefined
+    // A new listener may need the removal of the one whose address it takes.
+    const urgent = this.#unsent(kind, subscription, all).filter(
+      (each) => each.enforces && (kind === 'routes' || subscription.has(each.name)),
+    )
+    const ready = urgent.filter((each) => !this.#waitsForClusters(each, all))
+    return ready.length === 0 ? undefined : this.#send(kind, subscription, ready, [])
   }
 
   #mayPipeline({ inFlight }: Subscription): boolean {
@@ -241,9 +248,17 @@ export class DeltaStream {
     removed: readonly string[],
     trial?: Trial,
   ): DeltaResponse {
+    if (!trial) this.#expectChildren(kind, resources)
     const response = { kind, nonce: (++this.#sent).toString(16).padStart(8, '0'), resources, removed }
     subscription.send(response, this.#nowMs, trial)
     return response
+  }
+
+  /** Envoy waits for the children of what it gets, though it has had them before. */
+  #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
+    const childKind = CHILD_KIND[kind]
+    const children = childKind && this.#subscriptions.get(childKind)
+    for (const resource of resources) for (const name of resource.children) children?.expect(name)
   }
 
   /** The next step of the search for parts that Envoy rejects. */

@@ -67,6 +67,10 @@ export class Subscription {
     return this.#nameBytes
   }
 
+  get isBisecting(): boolean {
+    return this.#suspects.length > 0
+  }
+
   /** Whether Envoy is known to have some version of a resource. */
   has(name: string): boolean {
     return (this.known.get(name) ?? UNCERTAIN) !== UNCERTAIN
@@ -162,7 +166,7 @@ export class Subscription {
 
   /** Those of the unsent resources that go into the next response. Intentions come before the search for a fault elsewhere. */
   nextBatch(unsent: readonly EncodedResource[]): readonly EncodedResource[] {
-    if (this.#suspects.length === 0) return unsent
+    if (!this.isBisecting) return unsent
     const urgent = unsent.filter(({ name, enforces }) => enforces && !this.#suspects.some((group) => group.has(name)))
     if (urgent.length > 0) return urgent
     for (let group = this.#suspects.shift(); group; group = this.#suspects.shift()) {
