@@ -77,7 +77,10 @@ export function changedHeaders(raw: readonly string[], changes: readonly HeaderM
   let pairs = pairsOf(raw)
   for (const { Add, Set: set, Remove } of changes) {
     const [replacing, adding] = [set, Add].map((values) =>
-      Object.entries(values ?? {}).filter(([name, value]) => isChangeable(name, value)),
+      Object.entries(values ?? {})
+        .filter(([name, value]) => isChangeable(name, value))
+        // Values are Envoy format strings, in which `%%` is a percent sign.
+        .map(([name, value]): [string, string] => [name, value.replaceAll('%%', '%')]),
     )
     const gone = [...(replacing ?? []).map(([name]) => name), ...(Remove ?? []).filter((name) => isChangeable(name))]
     const keys = new Set(gone.map((name) => name.toLowerCase()))

@@ -73,7 +73,7 @@ test('requests of one connection go by their paths to different services, with p
   const Destination = {
     PrefixRewrite: '/',
     RequestHeaders: { Set: { 'x-new': '1' }, Remove: ['X-Old'] },
-    ResponseHeaders: { Add: { 'x-by': 'route' } },
+    ResponseHeaders: { Add: { 'x-by': 'route 100%%' } },
   }
   const apps = { api: await app(names('api')), other: await app(names('other')) }
   const port = await caller(apps, { routes: [otherFor('/other/', Destination)] })
@@ -84,7 +84,7 @@ test('requests of one connection go by their paths to different services, with p
     answers.map(({ text, headers }) => [text, headers['x-by']]),
     [
       ['api /a yes undefined', undefined],
-      ['other /b?c undefined 1', 'route'],
+      ['other /b?c undefined 1', 'route 100%'],
       ['api /d yes undefined', undefined],
     ],
   )
