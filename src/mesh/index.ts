@@ -27,7 +27,7 @@ export {
   modifiedHeaderProblem,
   regexProblem,
 } from './entries/field-checks.ts'
-export { formatStringProblem } from './entries/format-string.ts'
+export { formatStringProblem, withoutDisclosure } from './entries/format-string.ts'
 export type { EntryRight } from './entries/kind.ts'
 export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
 export { entryHash, normalizeEntry, storedEntry } from './entries/normalize.ts'

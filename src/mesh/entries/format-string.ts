@@ -15,11 +15,9 @@ interface VariableForm {
 }
 
 const NONE = /^$/
-const HEADER = /^:?[\w.-]+(?:\?:?[\w.-]+)?$/
+const HEADER = /^:?[\w!#$&'*+.^`|~-]+(?:\?:?[\w!#$&'*+.^`|~-]+)?$/
 /** A `strftime` format without the specifier for a newline. */
 const TIME = /^(?!.*%[-_0^#]*[1-9]*[EO]?n)/
-/** Attributes and subscripts only: Envoy rejects an expression that does not parse, and Hanse has no parser for CEL. */
-const CEL = /^(?!(?:.*\.)?(?:in|true|false|null)(?:[.[]|$))[a-z]+(?:\.[a-z_]+|\['[\w:.-]+'\]|\["[\w:.-]+"\])+$/
 
 const WITHOUT_ARGUMENT = `
   ACCESS_LOG_TYPE BYTES_RECEIVED BYTES_RETRANSMITTED BYTES_SENT CONNECTION_ID CONNECTION_TERMINATION_DETAILS
@@ -75,7 +73,8 @@ const FORMS: readonly (readonly [names: string, form: VariableForm])[] = [
   ['METADATA', { argument: /^(?:DYNAMIC|ROUTE|CLUSTER|UPSTREAM_HOST|LISTENER|VIRTUAL_HOST):./, truncates: true }],
   ['FILTER_STATE UPSTREAM_FILTER_STATE', { argument: /^[^:]+(?::PLAIN|:TYPED|:FIELD:[^:]+)?$/, truncates: true }],
   ['PER_REQUEST_STATE', { argument: /^[^:]+$/ }],
-  ['CEL TYPED_CEL', { argument: CEL, truncates: true }],
+  // Only Envoy can parse these arguments. If it rejects one, the xDS server leaves out that route or the access log.
+  ['CEL TYPED_CEL COALESCE', { argument: /./, truncates: true }],
   ['PATH', { argument: /^(?:[WN]Q(?::(?:ORIG|PATH|ORIG_OR_PATH))?)?$/, truncates: true }],
   ['QUERY_PARAMS', { argument: /^(?:ORIG|DECODED)?$/, truncates: true }],
   ['GRPC_STATUS', { argument: /^(?:CAMEL_STRING|SNAKE_STRING|NUMBER)?$/ }],
@@ -91,7 +90,7 @@ export const formatVariables = onFirstUse(
 )
 
 /** An escaped percent sign, a variable, or a stray percent sign. */
-const PERCENT = /%%|%([A-Z0-9_]+)(?:\(([^)]*)\))?(:\d{1,9})?%|%/g
+const PERCENT = /%%|%([A-Z0-9_]+)(?:\((.*?)\))?(:\d{1,9})?%|%/g
 
 /** Why Envoy would reject a format string, as the rest of a sentence that starts with the field's name. */
 export function formatStringProblem(value: string): string | undefined {
@@ -106,3 +105,28 @@ export function formatStringProblem(value: string): string | undefined {
   }
   return undefined
 }
+
+/** Variables that read the proxy's environment, files or secrets. `COALESCE` can name any of them in JSON. */
+const READS_PROXY = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
+/**
+ * In a header, Envoy rewrites `%UPSTREAM_METADATA(["a", "b"])%` before it parses the format, also between `%%`. It decodes the JSON,
+ * in which an escape such as `\u0025` can spell any variable.
+ */
+const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
+
+/**
+ * Why a header value could send the secrets of a proxy, such as its ACL token, to a service. The owner of a service writes its
+ * routes, and the proxies of all its callers apply them.
+ *
+ * This searches the text and does not parse it, so that the result does not depend on how an Envoy splits it into variables.
+ */
+export function disclosureProblem(value: string): string | undefined {
+  if (value.includes('\\') && METADATA_VARIABLE.test(value)) return 'must not have a backslash and a metadata variable'
+  const isLiteral = !value.replaceAll('%%', '').includes('%')
+  const variable = isLiteral ? undefined : READS_PROXY.exec(value)?.[0]
+  return variable && `must not use ${variable}…)%, which can read the secrets of the proxy`
+}
+
+/** A header value that is safe to send to Envoy: one that was stored with a disclosureProblem() becomes plain text. */
+export const withoutDisclosure = (value: string): string =>
+  disclosureProblem(value) === undefined ? value : value.replaceAll('%', '')

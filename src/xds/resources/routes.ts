@@ -10,7 +10,7 @@ import type {
   RouteDestination,
   RouteHttpMatch,
 } from '#codec'
-import type { RulesetUpstream } from '#mesh'
+import { type RulesetUpstream, withoutDisclosure } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Route, RouteConfiguration } from './kinds.ts'
 import { headerMatch, methodMatch } from './matches.ts'
@@ -216,7 +216,7 @@ export function headerChanges(
 function added(headers: HeaderModifiers | null | undefined): Message<'envoy.config.core.v3.HeaderValueOption'>[] {
   const option =
     (append_action: 'APPEND_IF_EXISTS_OR_ADD' | 'OVERWRITE_IF_EXISTS_OR_ADD') =>
-    ([key, value]: readonly [string, string]) => ({ header: { key, value }, append_action })
+    ([key, value]: readonly [string, string]) => ({ header: { key, value: withoutDisclosure(value) }, append_action })
   return [
     ...Object.entries(headers?.Add ?? {}).map(option('APPEND_IF_EXISTS_OR_ADD')),
     ...Object.entries(headers?.Set ?? {}).map(option('OVERWRITE_IF_EXISTS_OR_ADD')),

@@ -49,6 +49,9 @@ test('checkWrite() names the field that Envoy would reject, and the reason', () 
     [header('100%'), /Set\["x-a"\] has a "%" that starts no Envoy variable/],
     [header('%NOPE%'), /unknown Envoy variable "%NOPE%"/],
     [header('%REQ%'), /invalid argument/],
+    [header('%ENVIRONMENT(CONSUL_HTTP_TOKEN)%'), /Set\["x-a"\] must not use %ENVIRONMENT/],
+    [header('%COALESCE({"operators":[{"command":"ENVIRONMENT","param":"A"}]})%'), /must not use %COALESCE/],
+    [header('%%UPSTREAM_METADATA(["\\u0025HOSTNAME\\u0025"])%%'), /backslash and a metadata variable/],
     [header('a\r\nb: c'), /control characters/],
     [balancer({ Policy: 'ring_hash', RingHashConfig: { MaximumRingSize: 10 } }), /MaximumRingSize must be from 1024/],
     [balancer({ Policy: 'least_request', LeastRequestConfig: { ChoiceCount: 1 } }), /ChoiceCount must be from 2/],
@@ -76,7 +79,15 @@ test('checkWrite() names the field that Envoy would reject, and the reason', () 
 })
 
 test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and timeouts that are off", () => {
-  for (const value of ['100%%', '%DOWNSTREAM_REMOTE_ADDRESS%', '%REQ(x-a?:path):10%/%START_TIME(%s.%3f)%']) {
+  for (const value of [
+    '100%%',
+    '%%ENVIRONMENT(A)%%',
+    '%DOWNSTREAM_REMOTE_ADDRESS%',
+    '%REQ(x-a?:path):10%/%START_TIME(%s.%3f)%',
+    '%REQ(x+environment)% %START_TIME(%H (UTC))%',
+    '%UPSTREAM_METADATA(["a", "b"])%',
+    '%CEL(request.path.startsWith("/a"))%',
+  ]) {
     write(header(value))
   }
   write(intention({ PathRegex: '/my\\_api/\\Q.\\E', Header: [{ Name: ':authority', Exact: 'a' }], Methods: ['purge'] }))

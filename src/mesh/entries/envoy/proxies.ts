@@ -124,14 +124,10 @@ function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listeni
   }
 }
 
-/** Expressions have no parser here. A proxy whose Envoy rejects one runs without access logs. */
-const EXPRESSIONS = /%%|%(?:CEL|TYPED_CEL|COALESCE)\(.*?\)(?::\d+)?%/g
-
 function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): Problems {
   if (!Enabled) return
-  const problemOf = (format: string) => formatStringProblem(format.replace(EXPRESSIONS, ''))
-  yield* field(`${name}.TextFormat`, problemOf(TextFormat))
-  yield* field(`${name}.JSONFormat`, jsonStrings(JSONFormat).map(problemOf).find(Boolean))
+  yield* field(`${name}.TextFormat`, formatStringProblem(TextFormat))
+  yield* field(`${name}.JSONFormat`, jsonStrings(JSONFormat).map(formatStringProblem).find(Boolean))
 }
 
 function jsonStrings(text: string): string[] {

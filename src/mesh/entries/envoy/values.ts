@@ -13,7 +13,7 @@ import {
   rangeProblem,
   regexProblem,
 } from '../field-checks.ts'
-import { formatStringProblem } from '../format-string.ts'
+import { disclosureProblem, formatStringProblem } from '../format-string.ts'
 
 /** Problems, each as a sentence that names the field. */
 export type Problems = Generator<string>
@@ -100,7 +100,7 @@ export function* headerChangeProblems(name: string, changes: HeaderModifiers | n
     for (const [header, value] of Object.entries(changes[action] ?? {})) {
       yield* field(`${name}.${action} key`, modifiedHeaderProblem(header))
       const at = `${name}.${action}[${JSON.stringify(header)}]`
-      yield* field(at, headerValueProblem(value), formatStringProblem(value))
+      yield* field(at, headerValueProblem(value), disclosureProblem(value), formatStringProblem(value))
     }
   }
   for (const [at, header] of items(`${name}.Remove`, changes.Remove)) yield* field(at, modifiedHeaderProblem(header))
