@@ -7,15 +7,18 @@ WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY . .
-RUN node scripts/build.mjs --out /release
+RUN node scripts/build.mjs --out /release && mkdir /node && cp node_modules/node-linux-*/bin/node node_modules/node-linux-*/LICENSE /node
 
 # The member of etcd that each of several servers runs.
 FROM quay.io/coreos/etcd:v3.5.21 AS etcd
 
-# The version that package.json pins: on any other the HTTP fast path is off, and reader threads serve only DNS.
-FROM node:24.24.0-bookworm-slim
+FROM debian:bookworm-slim
 # Leads the connections of injected pods to their sidecars.
 RUN apt-get update && apt-get install --yes --no-install-recommends nftables && rm -rf /var/lib/apt/lists/*
+RUN useradd --uid 1000 --user-group --create-home node
+# The Node that package.json pins: on any other version the HTTP fast path is off, and reader threads serve only DNS.
+COPY --from=build /node/node /usr/local/bin/node
+COPY --from=build /node/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd
 COPY --from=build /release /opt/hanse
 ENV NODE_COMPILE_CACHE=/opt/hanse/compiled
