@@ -106,9 +106,10 @@ test('an own listener for the mesh has intentions before all that it does, upgra
   assert.equal(chain?.filters?.[0]?.name, 'envoy.filters.network.rbac')
   assert.equal(chain?.transport_socket?.typed_config?.['require_client_certificate'], true)
   const manager = managerAt(own)
-  const access = manager?.http_filters?.[0]
+  const [reader, access] = manager?.http_filters ?? []
+  assert.equal(reader?.name, 'hanse.request_readings')
   assert.match(JSON.stringify(access), /rbac.*open.*web/)
-  assert.deepEqual(manager?.upgrade_configs?.[0]?.filters, [access, ROUTER])
+  assert.deepEqual(manager?.upgrade_configs?.[0]?.filters, [reader, access, ROUTER])
   assert.equal(manager?.upgrade_configs?.[1]?.filters, undefined)
   assert.equal(manager?.normalize_path, true)
   assert.deepEqual(manager?.common_http_protocol_options, common_http_protocol_options)

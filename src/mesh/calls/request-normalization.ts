@@ -42,7 +42,9 @@ export function normalizeRequest(settings: InboundHttp, request: CallRequest): N
   const target = changesPaths(Normalization) ? [pathOf(Normalization, path), ...query].join('?') : request.target
   const normalized = { request: { ...request, target, headers }, removedHeaders }
   const isRejected =
-    (underscores === 'REJECT_REQUEST' && underscored.length > 0) || (slashes === 'REJECT_REQUEST' && hasEscapedSlash)
+    (changesPaths(Normalization) && /[^!-~]|#/.test(path)) ||
+    (underscores === 'REJECT_REQUEST' && underscored.length > 0) ||
+    (slashes === 'REJECT_REQUEST' && hasEscapedSlash)
   if (isRejected) return { ...normalized, response: 'reject' }
   return slashes === 'UNESCAPE_AND_REDIRECT' && hasEscapedSlash ? { ...normalized, response: 'redirect' } : normalized
 }

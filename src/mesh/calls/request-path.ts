@@ -6,6 +6,7 @@
  *
  * Envoy computes the same readings in xds/resources/request-reader.ts. Change both together.
  */
+import { MadeOnce } from '#base'
 import type { HttpPermission } from '#codec'
 import type { TextCondition } from './text-match.ts'
 
@@ -14,6 +15,8 @@ export const MAX_DECODINGS = 3
 const UNRESERVED = /^[A-Za-z0-9._~-]$/
 /** Control characters stay encoded: `.` in a regex does not match a line break. */
 const PRINTABLE = /^[ -~]$/
+/** Most paths: without escapes, parameters, dot segments and empty segments they have one reading. */
+const PLAIN = /^(?!.*\/[/.])\/[\w/.~-]*$/
 const VALID = /^\/(?:[!"$&-~]|%(?!00)[0-9A-Fa-f]{2})*$/
 
 /** The readings of a path, without duplicates. `generous` has only those that differ from the exact reading. */
@@ -30,6 +33,7 @@ export interface PathReadings {
  */
 export function readPath(target: string): PathReadings | undefined {
   const [path = ''] = target.split('?', 1)
+  if (PLAIN.test(path)) return { exact: [path], generous: [] }
   if (!VALID.test(path)) return undefined
   const [exact, generous] = [new Set<string>(), new Set<string>()]
   // Envoy 1.40 takes `..;x` for a dot segment, and 1.36 does not.
@@ -50,12 +54,19 @@ export interface PathConditions {
   readonly generous: TextCondition
 }
 
+/** The built-in sidecar needs them for every request. */
+const cached = new MadeOnce<readonly (PathConditions | undefined)[]>()
+
 /**
  * The conditions of a permission on the path; undefined if it has none.
  *
  * @param grants - whether a match lets the request in
  */
 export function pathConditions(http: HttpPermission, grants: boolean): PathConditions | undefined {
+  return cached.get([http], () => [conditionsOf(http, false), conditionsOf(http, true)])[Number(grants)]
+}
+
+function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | undefined {
   const { PathExact, PathPrefix, PathRegex: Regex } = http
   const path = PathExact || PathPrefix
   if (path === '') return Regex === '' ? undefined : { literal: { Regex }, exact: { Regex }, generous: { Regex } }

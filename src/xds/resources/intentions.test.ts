@@ -21,6 +21,7 @@ import { type Asked, fits, passes } from './access-fixture.ts'
 import { callerNames } from './caller-names.ts'
 import { networkAccess, requestAccess } from './intentions.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
+import { REQUEST_READER } from './request-reader.ts'
 
 const TRUST_DOMAIN = 't.consul'
 const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAIN, datacenter, service)
@@ -161,6 +162,18 @@ for (const isDefaultAllow of [false, true]) {
     assert.deepEqual([asks('/a'), asks('/a', GUEST), asks('/a', ADMIN)], [false, false, true])
     assert.deepEqual([asks('/b'), asks('/b', GUEST), asks('/b', BY_FAR)], [false, true, true])
     assert.equal(asks('/c'), true)
+  })
+
+  test(`another spelling of a path that needs a token is not left to a later allow: ${by}`, () => {
+    const Permissions = [
+      { Action: 'allow', HTTP: { PathPrefix: '/a' }, ...OF_ADMIN },
+      { Action: 'allow', HTTP: { PathPrefix: '/' } },
+    ]
+    const asks = asker([intentions([{ Name: 'web', Permissions }])])
+    const read = (exact: string, generous: string, { metadata } = token({})) =>
+      asks(exact, { metadata: { ...metadata, [REQUEST_READER]: { exact, generous } } })
+    assert.deepEqual([read('//a', '/a'), read('/a%2Fb', '/a/b'), read('/a%2Fb', '/a/b', ADMIN)], [false, false, true])
+    assert.equal(read('//c', '/c'), true)
   })
 
   test(`where service and permission ask for tokens, both are needed: ${by}`, () => {

@@ -37,7 +37,10 @@ export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permis
  */
 export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'
-  if (!rules.some(readsRequests)) return { name: REQUEST_READER, typed_config: typed(type, {}), disabled: true }
+  if (!rules.some(readsRequests)) {
+    // Optional, so that an Envoy built without Lua still serves these services.
+    return { name: REQUEST_READER, typed_config: typed(type, {}), disabled: true, is_optional: true }
+  }
   const conditions = rules.flatMap(({ Permissions }) => Permissions.flatMap(({ HTTP }) => HTTP?.Header ?? []))
   const names = new Set(conditions.filter(({ Present }) => !Present).map(({ Name }) => Name.toLowerCase()))
   const headers = [...names]
