@@ -125,3 +125,10 @@ test('routeRequest() says how long an answer may take, and after which ones the 
   const other = routeOf(upstream, '/')
   assert.deepEqual([other.timeoutMs, other.isRetried(503)], [7_000, false])
 })
+
+test('a negative RequestTimeout turns the timeout off, and overrides that of the resolver', () => {
+  const resolver = (RequestTimeout: string) => ({ Kind: 'service-resolver', Name: 'web', RequestTimeout })
+  const off = routes({ Match: { HTTP: { PathPrefix: '/r' } }, Destination: { RequestTimeout: '-1s' } })
+  assert.equal(routeOf(web(off, resolver('7s')), '/r').timeoutMs, 0)
+  assert.equal(routeOf(web(resolver('-1s')), '/').timeoutMs, 0)
+})
