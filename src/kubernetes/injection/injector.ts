@@ -89,6 +89,8 @@ export class PodsInCatalog {
   /** Undefined without ACLs, as are the rights. */
   readonly #accounts: ObjectCache<KubeObject> | undefined
   #rights: LoginRights | undefined
+  /** By namespace and name: the ServiceAccounts that exist, and the deleted ones that pods still run as. */
+  #knownAccounts: ReadonlyMap<string, KubeObject> = new Map()
   readonly #events: PodEvents
   #catalog: PodCatalog | undefined
   #readMs = 0
@@ -116,7 +118,7 @@ export class PodsInCatalog {
       release.login && new ObjectCache({ resource: SERVICE_ACCOUNTS, onChange: invalidate }, dependencies)
   }
 
-  /** The namespaces whose pods are registered as each service; undefined until that is known. */
+  /** The namespaces whose pods are, or last were, registered as each service; undefined until that is known. */
   get namespaces(): ServiceNamespaces | undefined {
     return this.#namespaces
   }
@@ -130,7 +132,14 @@ export class PodsInCatalog {
     this.#outcomeOf ??= this.#judge(catalog)
     const outcomeOf = this.#outcomeOf
     const registrations = pods.flatMap((pod) => outcomeOf(pod).registrations)
-    this.#namespaces = namespacesOf(registrations)
+    const namespaces = namespacesOf(registrations)
+    // A service that is without pods for a while stays with its namespaces: its routes may fail over to another datacenter.
+    for (const [name, before] of this.#namespaces ?? []) {
+      if (namespaces.has(name)) continue
+      const left = [...before].filter((namespace) => this.#services.get(name, namespace) !== undefined)
+      if (left.length > 0) namespaces.set(name, new Set(left))
+    }
+    this.#namespaces = namespaces
     try {
       await catalog.keep(client, registrations)
     } finally {
@@ -155,11 +164,24 @@ export class PodsInCatalog {
     return this.#catalog
   }
 
+  /** A pod keeps its token when its ServiceAccount is deleted, and with it the service that the account's annotation named. */
+  #accountsInUse(): Iterable<KubeObject> {
+    if (this.#accounts === undefined) return []
+    const known = new Map(this.#accounts.all.map((each) => [`${each.metadata.namespace}/${each.metadata.name}`, each]))
+    for (const { metadata, spec } of this.#pods.all) {
+      const key = `${metadata.namespace}/${spec.serviceAccountName}`
+      const account = known.get(key) ?? this.#knownAccounts.get(key)
+      if (account !== undefined) known.set(key, account)
+    }
+    this.#knownAccounts = known
+    return known.values()
+  }
+
   #judge({ ids }: PodCatalog): (pod: InjectablePod) => PodOutcome {
     const namespaceOf = ({ metadata }: KubeObject) => metadata.namespace ?? ''
     const isInMesh = (object: KubeObject) => mayJoin(namespaceOf(object), this.#settings)
     const registrar = registrarOf(this.#services.all.filter(isInMesh), this.#settings, ids.idOf)
-    const accounts = Map.groupBy(this.#accounts?.all ?? [], namespaceOf)
+    const accounts = Map.groupBy(this.#accountsInUse(), namespaceOf)
     const rights = this.#rights
     const decide = (pod: InjectablePod): PodOutcome => {
       if (isOfOtherRelease(pod, this.#release)) return { registrations: [] }
@@ -189,7 +211,7 @@ export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
 
 const isApplication = ({ Service }: Registration): boolean => Service['Kind'] === undefined
 
-function namespacesOf(registrations: readonly Registration[]): ServiceNamespaces {
+function namespacesOf(registrations: readonly Registration[]): Map<string, ReadonlySet<string>> {
   const namespaces = new Map<string, Set<string>>()
   for (const { Service } of registrations.filter(isApplication)) {
     const name = foldCase(Service.Service)

@@ -72,6 +72,8 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     client,
     clock,
     keep: () => pods.keep(client),
+    namespacesOf: (service: string) => [...(pods.namespaces?.get(service) ?? [])],
+    removeAccount: (namespace: string, name: string) => kube.delete(`/api/v1/serviceaccounts/${namespace}.${name}`),
     pod(namespace: string, name: string, account = name, podIP = '10.1.0.1', extras: PodExtras = {}) {
       const { services = '', servers = 'consul-server.consul.svc' } = extras
       const ports = services.split(',').map((_, index) => 8080 + index)
@@ -155,6 +157,19 @@ test('a pod that the servers refuse keeps no other from coming, and none from go
   await assert.rejects(keep(), { code: 'POD_REFUSED' })
 })
 
+test('a service without pods stays with the namespace that has its Service', limit, async (context) => {
+  const { pod, service, remove, expect, namespacesOf } = await cluster(context)
+  service('shop', 'web', 'web')
+  pod('shop', 'web')
+  pod('shop', 'job')
+  await expect('job-job job shop', 'web-web web shop')
+  remove('shop', 'web')
+  remove('shop', 'job')
+  pod('shop', 'other')
+  await expect('other-other other shop')
+  assert.deepEqual([namespacesOf('web'), namespacesOf('job')], [['shop'], []])
+})
+
 test('what servers have lost is there again after a while', limit, async (context) => {
   const { pod, client, clock, expect } = await cluster(context)
   pod('shop', 'web')
@@ -226,7 +241,7 @@ test('a pod never gets the instance ID of a sidecar, a gateway or any other inst
 })
 
 test('with ACLs a pod is registered only as a service that its login may write', limit, async (context) => {
-  const { pod, account, client, clock, expect, expectEvent } = await cluster(context, { hasAcl: true })
+  const { pod, account, removeAccount, client, clock, expect, expectEvent } = await cluster(context, { hasAcl: true })
   const as = (namespace: string, name: string, of: string, services: string) =>
     pod(namespace, name, of, '10.1.0.1', { services })
   account('shop', 'renamed', 'cart')
@@ -242,6 +257,8 @@ test('with ACLs a pod is registered only as a service that its login may write',
   await expectEvent('shop', 'f', /^Warning .*no ServiceAccount of its namespace has .* "admin"/)
   await expect(...allowed)
 
+  // A running pod outlives its ServiceAccount.
+  removeAccount('shop', 'renamed')
   account('shop', 'admin')
   const further = ['f-admin admin shop', 'f-web web shop']
   await expect(...allowed, ...further)
