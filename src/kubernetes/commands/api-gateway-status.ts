@@ -2,7 +2,7 @@
  * Whether Gateways of the Kubernetes Gateway API and their routes work, as their status says it.
  */
 import type { ControllerSettings } from '../controller/settings.ts'
-import { type Condition, GATEWAY_GROUP, type Gateway, type Route } from '../gateway-api/objects.ts'
+import { type Condition, FIELDS_SUPPORTED, GATEWAY_GROUP, type Gateway, type Route } from '../gateway-api/objects.ts'
 import { CONTROLLER_NAME } from '../gateway-api/statuses.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
@@ -51,6 +51,9 @@ function routeFinding({ metadata, status }: Route): readonly Finding[] {
 
 const wrongIn = (conditions: readonly Condition[] = []) => conditions.filter(({ status }) => status !== 'True')
 
-const problem = (what: string, { message, reason, lastTransitionTime = '' }: Condition): Finding => ({
-  ...{ level: 'problem', what, text: message || reason, since: lastTransitionTime },
+const problem = (what: string, { type, message, reason, lastTransitionTime = '' }: Condition): Finding => ({
+  level: type === FIELDS_SUPPORTED ? 'warning' : 'problem',
+  what,
+  text: message || reason,
+  since: lastTransitionTime,
 })

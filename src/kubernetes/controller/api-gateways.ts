@@ -45,7 +45,7 @@ import {
   type GatewayPlan,
   planGateways,
 } from '../gateway-api/plan.ts'
-import { CONTROLLER_NAME, gatewayStatus, routeStatus, timed } from '../gateway-api/statuses.ts'
+import { addressesOf, CONTROLLER_NAME, gatewayStatus, routeStatus, timed } from '../gateway-api/statuses.ts'
 import { CONTENT, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
 import type { ServiceNamespaces } from '../injection/injector.ts'
 import { mayJoin } from '../injection/pod-options.ts'
@@ -76,6 +76,7 @@ export class ApiGateways {
   /** All of the release's namespace: objects of others must be seen to be left alone. */
   readonly #workloads: readonly { readonly resource: Resource; readonly cache: ObjectCache<KubeObject> }[]
   readonly #services: ObjectCache<Service>
+  readonly #deployments: ObjectCache<KubeObject>
   /** The Services of all namespaces. */
   readonly #backends: ObjectCache<Service>
   readonly #pods: ObjectCache<Pod>
@@ -83,7 +84,8 @@ export class ApiGateways {
   /** The config entries of others, as last read from the servers, and as the plan was made with. */
   #foreignEntries: ReadonlySet<string> = new Set()
   #plannedForeignEntries = this.#foreignEntries
-  #hasReadEntries = false
+  /** The config entries that this controller wrote, as last seen at the servers. */
+  #ownEntries: ReadonlySet<string> = new Set()
   /** UID of the Role that all this belongs to. */
   #owner: string | undefined
 
@@ -93,19 +95,22 @@ export class ApiGateways {
     this.#onChange = onChange
     const { namespace, release } = settings
     const all = <T extends KubeObject>(resource: Resource) => new ObjectCache<T>({ resource, onChange }, dependencies)
-    const local = (resource: Resource) => ({
-      resource,
-      cache: new ObjectCache({ resource, namespace, onChange }, dependencies),
-    })
+    const local = <T extends KubeObject>(resource: Resource) =>
+      new ObjectCache<T>({ resource, namespace, onChange }, dependencies)
     this.#classes = all(GATEWAY_CLASSES)
     this.#gateways = all(GATEWAYS)
     this.#httpRoutes = all(HTTP_ROUTES)
     this.#grants = all(REFERENCE_GRANTS)
     this.#namespaces = all(NAMESPACES)
     this.#backends = all(SERVICES)
-    this.#services = new ObjectCache({ resource: SERVICES, namespace, onChange }, dependencies)
+    this.#services = local(SERVICES)
+    this.#deployments = local(DEPLOYMENTS)
     // Without its ServiceAccount no pod starts.
-    this.#workloads = [local(SERVICE_ACCOUNTS), { resource: SERVICES, cache: this.#services }, local(DEPLOYMENTS)]
+    this.#workloads = [
+      { resource: SERVICE_ACCOUNTS, cache: local(SERVICE_ACCOUNTS) },
+      { resource: SERVICES, cache: this.#services },
+      { resource: DEPLOYMENTS, cache: this.#deployments },
+    ]
     const labelSelector = `component=${KIND},release=${release}`
     this.#pods = new ObjectCache({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
     const isKept = (secret: Secret) => ['tls.crt', 'tls.key'].every((key) => secretValue(secret, key) !== undefined)
@@ -145,6 +150,9 @@ export class ApiGateways {
       ),
       podNamespaces,
       foreignEntries: this.#foreignEntries,
+      isRunning: (name) => this.#isRunning(name),
+      addressesOf: (name) =>
+        addressesOf(this.#services.get(`${this.#settings.name}-${name}`)).map(({ value }) => value),
       labelsOf: (namespace) => this.#namespaces.get(namespace)?.metadata.labels ?? NO_LABELS,
       hasCertificate: (secret) => this.#certificates.get(secret) !== undefined,
       refusalOf: (gateway) => this.#refusalOf(gateway),
@@ -153,29 +161,31 @@ export class ApiGateways {
     return !isDeepStrictEqual(before, this.wanted)
   }
 
-  /** Whether the config entries of others are known. Until then, a new gateway could serve the entry of somebody else's. */
-  get hasReadEntries(): boolean {
-    return this.#hasReadEntries
+  #isRunning(name: string): boolean {
+    const deployment = this.#deployments.get(`${this.#settings.name}-${name}`)
+    return deployment !== undefined && isWorkloadOf(this.#settings.release, deployment)
   }
 
   /**
    * Makes the cluster run what was read. A failure for one gateway does not stop the others.
    *
-   * @param startsGateways - false: only the gateways that already run are updated
+   * @param waitsForEntries - a gateway starts only when write() has stored its config entry; before, it could serve that of another
    * @throws the first failure
    */
-  async run(startsGateways = true): Promise<void> {
+  async run(waitsForEntries = false): Promise<void> {
     const { api } = this.#dependencies
     const { name: prefix, namespace, release } = this.#settings
     const owner = await this.#role()
     const failures: unknown[] = []
     const there = this.#there()
     for (const plan of there) {
-      if (!startsGateways && this.#services.get(`${prefix}-${plan.name}`) === undefined) continue
+      if (waitsForEntries && !this.#isRunning(plan.name) && !this.#ownEntries.has(entryKey(KIND, plan.name))) continue
       await this.#applyWorkloads(plan, owner).catch((error: unknown) => failures.push(error))
     }
-    const names = new Set(there.map(({ name }) => `${prefix}-${name}`))
+    const namesOf = (plans: readonly GatewayPlan[]) => new Set(plans.map(({ name }) => `${prefix}-${name}`))
     for (const { resource, cache } of this.#workloads.toReversed()) {
+      // A Gateway that is not accepted keeps its Service: the address of a deleted load balancer does not come back.
+      const names = namesOf(resource === SERVICES ? (this.#plan?.gateways ?? []) : there)
       for (const object of cache.all) {
         const { name, deletionTimestamp } = object.metadata
         if (!isWorkloadOf(release, object) || names.has(name) || deletionTimestamp) continue
@@ -223,10 +233,8 @@ export class ApiGateways {
     const foreign = new Set([...held].flatMap(([key, entry]) => (isMadeHere(entry) ? [] : [key])))
     this.#foreignEntries = foreign
     // An outdated plan could bind routes to the gateway of somebody else.
-    const isOutdated = !isDeepStrictEqual(foreign, this.#plannedForeignEntries)
-    if (isOutdated || !this.#hasReadEntries) this.#onChange()
-    this.#hasReadEntries = true
-    if (isOutdated) return
+    if (!isDeepStrictEqual(foreign, this.#plannedForeignEntries)) return this.#onChange()
+    const own = new Set([...held.keys()].filter((key) => !foreign.has(key)))
     const wanted = new Map((this.#plan?.entries ?? []).map((entry) => [keyOf(entry), entry]))
     const failures: unknown[] = []
     const note = (error: unknown) => {
@@ -237,9 +245,11 @@ export class ApiGateways {
       const there = held.get(key)
       if (foreign.has(key)) failures.push(kubernetesError('ENTRY_TAKEN', { entry: key }))
       else if (there === undefined || entryHash(there) !== entryHash(entry)) {
-        await writeEntry(entry, there, place, client).catch(note)
+        await writeEntry(entry, there, place, client).then(() => own.add(key), note)
       }
     }
+    if (!isDeepStrictEqual(own, this.#ownEntries)) this.#onChange()
+    this.#ownEntries = own
     // What is named by others goes after them.
     for (const [key, entry] of [...held].reverse()) {
       if (!foreign.has(key) && !wanted.has(key)) await removeEntry(entry, place, client).catch(note)

@@ -157,12 +157,11 @@ export class GatewayDuties {
     this.#apiGateways = gateways
     this.#planning = this.#duties.start('API gateways', 30 * SECOND_MS, async () => {
       await this.#podNamespacesKnown.promise
-      const startsGateways = gateways.hasReadEntries
       if (await gateways.read(this.#podNamespaces)) for (const duty of dependents) duty?.trigger()
       entries.trigger()
       this.#apiGatewaysKnown.resolve()
       try {
-        await gateways.run(startsGateways)
+        await gateways.run(true)
       } finally {
         await gateways.tell()
       }

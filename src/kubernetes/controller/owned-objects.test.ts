@@ -54,6 +54,16 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     return all.map(({ Name }) => Name)
   }
 
+  const gateways = new ApiGateways(settings, dependencies, () => {})
+  const reconcile = async () => {
+    await gateways.read()
+    await gateways.run(true)
+    await gateways.tell()
+    await gateways.write(client)
+  }
+  const workloadsOf = (name: string) =>
+    Object.values(WORKLOADS).filter((path) => kube.objects.has(`${path}/consul-${name}`)).length
+
   await context.test('a Gateway with the name of another object or config entry is not accepted', async () => {
     const taken = Object.entries(WORKLOADS).map(([kind, path]) => {
       const name = kind.toLowerCase()
@@ -69,16 +79,6 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
       put('gateways', { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }] })
       put('httproutes', { parentRefs: [{ name }], rules: [{ backendRefs: [{ name: 'web' }] }] })
     }
-    const gateways = new ApiGateways(settings, dependencies, () => {})
-    const reconcile = async () => {
-      const startsGateways = gateways.hasReadEntries
-      await gateways.read()
-      await gateways.run(startsGateways)
-      await gateways.tell()
-      await gateways.write(client)
-    }
-    const workloadsOf = (name: string) =>
-      Object.values(WORKLOADS).filter((path) => kube.objects.has(`${path}/consul-${name}`)).length
     await eventually('the other Gateway runs', async () => {
       await reconcile()
       assert.deepEqual([workloadsOf('shop'), await entries('http-route')], [3, ['team.shop']])
@@ -101,6 +101,38 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
       taken.map(({ path }) => kube.objects.get(path)),
       stored,
     )
+  })
+
+  const putGateway = (more: object = {}) => {
+    const spec = { gatewayClassName: 'consul', listeners: [{ name: 'http', port: 80, protocol: 'HTTP' }], ...more }
+    kube.put(`${GROUP}/gateways/team.shop`, { metadata: { name: 'shop', namespace: 'team' }, ...{ spec } })
+  }
+  const untilWorkloads = (count: number) =>
+    eventually(`the Gateway has ${count} objects`, async () => {
+      await reconcile()
+      assert.equal(workloadsOf('shop'), count)
+    })
+
+  await context.test('a Gateway that is no longer accepted keeps its Service until it is deleted', async () => {
+    for (const change of [{ tls: { frontend: {} } }, { listeners: [{ name: 'dns', port: 53, protocol: 'UDP' }] }]) {
+      putGateway()
+      await untilWorkloads(3)
+      putGateway(change)
+      await untilWorkloads(1)
+      assert.ok(kube.objects.has(`${WORKLOADS.Service}/consul-shop`))
+    }
+    kube.delete(`${GROUP}/gateways/team.shop`)
+    await untilWorkloads(0)
+  })
+
+  await context.test('a gateway that runs keeps its pods and routes when another writes its config entry', async () => {
+    putGateway()
+    await untilWorkloads(3)
+    const Listeners = [{ Name: 'http', Port: 80, Protocol: 'http' }]
+    await client.expect('PUT', '/v1/config', { body: { Kind: 'api-gateway', Name: 'shop', Listeners } })
+    await eventually('the conflict is reported', () => assert.rejects(reconcile(), { code: 'ENTRY_TAKEN' }))
+    assert.deepEqual([workloadsOf('shop'), await entries('http-route')], [3, ['team.shop']])
+    assert.match(JSON.stringify(kube.objects.get(`${GROUP}/namespaces/team/gateways/shop/status`)), /FieldsIgnored/)
   })
 
   await context.test('a custom resource that has become invalid keeps its entry until it is deleted', async () => {

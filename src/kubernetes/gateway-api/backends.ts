@@ -7,7 +7,7 @@
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
-import { type Backend, isGranted, type ReferenceGrant, type Route } from './objects.ts'
+import { type Backend, type Condition, condition, isGranted, type ReferenceGrant, type Route } from './objects.ts'
 import { RouteProblem } from './route-rules.ts'
 
 /** A Service, as far as a backend is resolved by it. */
@@ -23,8 +23,14 @@ export interface BackendObjects {
   readonly podNamespaces?: ReadonlyMap<string, ReadonlySet<string>>
 }
 
-/** Returns the name of a backend's service. @throws RouteProblem */
-export type BackendResolver = (kind: string, route: Route, backend: Backend) => string
+export interface ResolvedBackend {
+  readonly name: string
+  /** Reports a port that the Service lacks. The route is still served: requests go to the pod's service port in any case. */
+  readonly warning?: Condition
+}
+
+/** @throws RouteProblem */
+export type BackendResolver = (kind: string, route: Route, backend: Backend) => ResolvedBackend
 
 const unresolved = (reason: string, message: string) => new RouteProblem('ResolvedRefs', reason, message)
 const createdAt = ({ metadata }: KubeObject): string => metadata.creationTimestamp ?? ''
@@ -53,15 +59,15 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
       }
     }
     const ports = service?.spec?.ports ?? []
-    // Routes that name the container's port have always been served.
     if (
-      port !== undefined &&
-      ports.length > 0 &&
-      !ports.some((each) => each.port === port || each.targetPort === port)
+      port === undefined ||
+      ports.length === 0 ||
+      ports.some((each) => each.port === port || each.targetPort === port)
     ) {
-      throw unresolved('BackendNotFound', `Service "${namespace}/${name}" has no port ${port}`)
+      return { name }
     }
-    return name
+    const message = `Service "${namespace}/${name}" has no port ${port}; requests go to the service port of its pods`
+    return { name, warning: condition('ResolvedRefs', false, 'BackendNotFound', message) }
   }
 }
 

@@ -14,7 +14,7 @@ import {
   type ReferenceGrant,
   type RouteKind,
 } from './objects.ts'
-import { unsupportedListenerField } from './supported-fields.ts'
+import { MAX_VERSION, MIN_VERSION, unsupportedListenerFields } from './supported-fields.ts'
 
 export interface CertificateObjects {
   /** The release's namespace, where the gateways run. */
@@ -42,10 +42,6 @@ const PROTOCOLS: ReadonlyMap<string, { readonly entry: string; readonly kind: Ro
     ['TCP', { entry: 'tcp', kind: 'TCPRoute', tls: false }],
     ['TLS', { entry: 'tcp', kind: 'TCPRoute', tls: true }],
   ])
-
-const MIN_VERSION = 'api-gateway.consul.hashicorp.com/tls_min_version'
-const MAX_VERSION = 'api-gateway.consul.hashicorp.com/tls_max_version'
-const TLS_VERSION = /^(?:TLS_AUTO|TLSv1_[0-3])$/
 
 const versionsOf = ({ tls }: GatewayListener) => ({
   MinVersion: tls?.options?.[MIN_VERSION] ?? '',
@@ -113,12 +109,9 @@ function* listenerProblems(
     const message = `port ${listener.port} is the one at which gateways say that they are ready`
     yield condition('Accepted', false, 'PortUnavailable', message)
   }
-  const field = known?.tls === false && tls !== undefined ? `tls with ${protocol}` : unsupportedListenerField(listener)
+  const [field] =
+    known?.tls === false && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)
-  for (const [key, value] of Object.entries(tls?.options ?? {})) {
-    const isVersion = (key === MIN_VERSION || key === MAX_VERSION) && TLS_VERSION.test(value)
-    if (!isVersion) yield unsupported('UnsupportedValue', `tls.options "${key}: ${value}"`)
-  }
   const refs = secretsOf(listener)
   if (known?.tls && refs.length === 0) yield invalidCertificate('it has no certificate in tls.certificateRefs')
   for (const ref of refs) {

@@ -63,13 +63,21 @@ export const condition = (type: string, status: boolean, reason: string, message
   ...{ type, status: status ? 'True' : 'False', reason, message },
 })
 
+/** The type of the condition that names the fields of an accepted object that have no effect. It is absent if there are none. */
+export const FIELDS_SUPPORTED = 'consul.hashicorp.com/FieldsSupported'
+
+export const ignoredConditions = (fields: readonly string[]): readonly Condition[] =>
+  fields.length === 0
+    ? []
+    : [condition(FIELDS_SUPPORTED, false, 'FieldsIgnored', `no effect: ${fields.slice(0, 8).join(', ')}`)]
+
 export type RouteKind = 'HTTPRoute' | 'TCPRoute'
 
 export interface Gateway extends KubeObject {
   readonly spec: {
     readonly gatewayClassName: string
     readonly listeners: readonly GatewayListener[]
-    readonly addresses?: readonly object[]
+    readonly addresses?: readonly { readonly type?: string; readonly value?: string }[]
     readonly infrastructure?: {
       readonly labels?: Readonly<Record<string, string>>
       readonly annotations?: Readonly<Record<string, string>>

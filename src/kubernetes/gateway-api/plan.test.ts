@@ -169,7 +169,6 @@ for (const kind of ['HTTPRoute', 'TCPRoute']) {
     // A service on machines, or in another datacenter.
     assert.equal(outcome({}), 'served')
     assert.equal(outcome(decoy, { port: 8080 }), 'served')
-    assert.equal(outcome(decoy, { port: 9000 }), 'ResolvedRefs BackendNotFound')
   })
 }
 
@@ -186,14 +185,25 @@ test('a route that Envoy would reject, or with a field that is not implemented, 
     [modify({ set: [{ name: 'Host', value: 'a' }] }), /Host/],
     [modify({ remove: [':path'] }), /pseudo-headers/],
     [modify({ add: [{ name: 'x', value: 'a\r\nb' }] }), /control characters/],
-    [{ sessionPersistence: { type: 'Cookie' } }, /spec.rules\[0].sessionPersistence is not supported/],
-    [{ retry: { backoff: '1s' } }, /retry.backoff is not supported/],
     [{ matches: [{ sourceAddress: '10.0.0.0/8' }] }, /matches\[0].sourceAddress is not supported/],
   ]
   for (const [rule, reason] of rules) {
     const plan = planned({ httpRoutes: [route([{ ...TO_CART, ...rule }], {}, 'blog'), route([TO_CART])] })
     assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
     assert.match(wrongWith(plan)?.join() ?? '', /^Accepted UnsupportedValue: /)
+    assert.match(wrongWith(plan)?.join() ?? '', reason)
+  }
+})
+
+test('a route with an unsupported field that restricts nothing is served, and its status names the field', () => {
+  const rules: readonly (readonly [object, RegExp])[] = [
+    [{ sessionPersistence: { type: 'Cookie' } }, /FieldsIgnored: no effect: spec.rules\[0].sessionPersistence$/],
+    [{ retry: { backoff: '1s' } }, /FieldsIgnored: .*retry.backoff$/],
+    [{ backendRefs: [{ name: 'cart', port: 9000 }] }, /^ResolvedRefs BackendNotFound: .* has no port 9000/],
+  ]
+  for (const [rule, reason] of rules) {
+    const plan = planned({ httpRoutes: [route([{ ...TO_CART, ...rule }])], services: [service('shop', 'cart')] })
+    assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
     assert.match(wrongWith(plan)?.join() ?? '', reason)
   }
 })
@@ -222,10 +232,10 @@ function gatewayWith(spec: object, objects: Partial<GatewayApiObjects> = {}) {
     .filter(({ type, status: is }) => type !== 'Programmed' && (is === 'True') === (type === 'Conflicted'))
     .map(({ type, reason, message }) => `${type} ${reason}: ${message}`)
   const entry = all.entries.find((each): each is ApiGateway => each.Kind === 'api-gateway')
-  return { all, plan, wrong: wrong.join('\n'), listeners: entry?.Listeners ?? [] }
+  return { all, plan, status, wrong: wrong.join('\n'), listeners: entry?.Listeners ?? [] }
 }
 
-test('a Gateway or listener with a field that is not implemented is not served', () => {
+test('a Gateway or listener with an unsupported field that may restrict access is not served', () => {
   const withTls = (more: object) => ({ listeners: [{ ...HTTPS, tls: { ...TLS, ...more } }] })
   const specs: readonly (readonly [object, RegExp])[] = [
     [
@@ -233,8 +243,8 @@ test('a Gateway or listener with a field that is not implemented is not served',
       /tls.frontendValidation is not supported/,
     ],
     [withTls({ options: { 'example.com/mtls': 'on' } }), /tls.options "example.com\/mtls: on"/],
-    [{ tls: { frontend: {} } }, /^Accepted Invalid: spec.tls is not supported/],
-    [{ backendTLS: {} }, /spec.backendTLS is not supported/],
+    [{ tls: { frontend: {} } }, /^Accepted Invalid: spec.tls.frontend is not supported/],
+    [{ addresses: [{ type: 'NamedAddress', value: 'a' }] }, /^Accepted UnsupportedAddress/],
     [{ addresses: [{ value: '10.0.0.7' }] }, /^Accepted UnsupportedAddress/],
     [{ infrastructure: { parametersRef: { name: 'a' } } }, /^Accepted InvalidParameters/],
     [{ infrastructure: { annotations: { 'example.com/private': 'true' } } }, /annotations "example.com\/private"/],
@@ -249,6 +259,29 @@ test('a Gateway or listener with a field that is not implemented is not served',
     assert.deepEqual(listeners, [])
     assert.ok(plan.problem !== undefined || portsOf(plan).length === 0)
   }
+})
+
+test('a Gateway with an unsupported field that restricts nothing is served, and its status names the field', () => {
+  const annotations = {
+    'external-dns.alpha.kubernetes.io/hostname': 'a.test',
+    'service.beta.kubernetes.io/aws-load-balancer-scheme': 'internet-facing',
+    'service.beta.kubernetes.io/azure-load-balancer-internal': 'false',
+  }
+  const specs: readonly (readonly [object, RegExp])[] = [
+    [{ infrastructure: { annotations } }, /FieldsIgnored: .*hostname.*scheme.*internal/],
+    [{ infrastructure: { labels: { team: 'shop' } }, backendTLS: {} }, /FieldsIgnored: .*labels, spec.backendTLS/],
+    [{ listeners: [{ ...HTTPS, tls: { ...TLS, options: { 'example.com/alpn': 'h2' } } }] }, /FieldsIgnored: .*alpn/],
+    [{ addresses: [{ value: '10.0.0.1' }] }, /^$/],
+  ]
+  for (const [spec, reason] of specs) {
+    const { wrong, listeners, plan } = gatewayWith(spec, { addressesOf: () => ['10.0.0.1'] })
+    assert.match(wrong, reason)
+    assert.equal(listeners.length, 1)
+    const [made] = workloadsOf([{ kind: 'Service', metadata: { name: 'GATEWAY-NAME' } }], plan, {})
+    assert.deepEqual(Object.keys(made?.metadata.annotations ?? {}), ['hanse/content'])
+  }
+  const { listeners, status } = gatewayWith({ addresses: [{ value: '203.0.113.7' }] })
+  assert.deepEqual([listeners.length, status.conditions[1]?.reason], [1, 'AddressNotUsable'])
 })
 
 test('TLS versions and the request for an internal load balancer are honoured', () => {

@@ -5,7 +5,7 @@
  * `namespace.name`: many namespaces have one of the same name.
  */
 import { foldCase, messageOf } from '#base'
-import { type ConfigEntry, configEntryName } from '#codec'
+import type { ConfigEntry } from '#codec'
 import { covers, entryFromValue, entryHash, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
 import { DATACENTER_META, KUBERNETES, SOURCE_META } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
@@ -24,6 +24,7 @@ import {
   condition,
   GATEWAY_GROUP,
   type Gateway,
+  ignoredConditions,
   type LabelsOf,
   type ParentReference,
   type Route,
@@ -31,7 +32,12 @@ import {
   selects,
 } from './objects.ts'
 import { entryRules, RouteProblem, unsupported } from './route-rules.ts'
-import { unsupportedAnnotation, unsupportedGatewayField, unsupportedRouteField } from './supported-fields.ts'
+import {
+  lacksPrivateAddress,
+  unsupportedGatewayFields,
+  unsupportedListenerFields,
+  unsupportedRouteFields,
+} from './supported-fields.ts'
 
 /** Marks the entries that are made here, in their Meta. */
 export const GATEWAY_API_META = 'hanse/gateway-api'
@@ -50,6 +56,10 @@ export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly refusalOf: (gateway: Gateway) => string | undefined
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
   readonly foreignEntries?: ReadonlySet<string>
+  /** Whether the gateway of this name has a Deployment. */
+  readonly isRunning?: (name: string) => boolean
+  /** The addresses of the Service of the gateway of this name. */
+  readonly addressesOf?: (name: string) => readonly string[]
 }
 
 export const entryKey = (kind: string, name: string): string => `${kind}/${foldCase(name)}`
@@ -61,6 +71,8 @@ export interface GatewayPlan {
   readonly problem: string | undefined
   /** The reason of the condition `Accepted` that reports the problem. */
   readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
+  /** The fields that have no effect. */
+  readonly ignored: readonly string[]
   /** Undefined with a problem. */
   readonly entry: ConfigEntry | undefined
   readonly listeners: readonly ListenerPlan[]
@@ -129,21 +141,30 @@ function byAge({ metadata: a }: Gateway | Route, { metadata: b }: Gateway | Rout
 function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: GatewayApiObjects): GatewayPlan {
   const { name } = gateway.metadata
   const listeners = planListeners(gateway, objects)
-  const plan = { gateway, name, listeners, secrets: permittedSecrets(gateway, objects) }
+  const fields = unsupportedGatewayFields(gateway)
+  const ignored = [
+    ...fields.ignored,
+    ...listeners.flatMap(({ listener }) => unsupportedListenerFields(listener).ignored),
+  ]
+  const plan = { gateway, name, listeners, ignored, secrets: permittedSecrets(gateway, objects) }
   const rejected = (reason: GatewayPlan['reason'], problem: string) => ({ ...plan, reason, problem, entry: undefined })
   if (refusal !== undefined) return rejected('Invalid', refusal)
-  if ((gateway.spec.addresses ?? []).length > 0) {
-    return rejected(
-      'UnsupportedAddress',
-      'spec.addresses is not supported: the Service of the gateway gets its address',
-    )
+  if (lacksPrivateAddress(gateway, objects.addressesOf?.(name) ?? [])) {
+    const problem =
+      'a private or named address in spec.addresses is not supported: request an internal load balancer in spec.infrastructure.annotations'
+    return rejected('UnsupportedAddress', problem)
   }
-  const annotation = unsupportedAnnotation(gateway)
-  const field = annotation ? `spec.infrastructure.annotations "${annotation}"` : unsupportedGatewayField(gateway)
+  const [field] = fields.rejected
   if (field !== undefined) {
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
   try {
+    // Routes bind to a gateway by name, whoever wrote its entry. One that runs is kept: its entry may be that of the same Gateway in
+    // another cluster, or an operator may have taken it over.
+    if (objects.isRunning?.(name) !== true) rejectTaken('api-gateway', name, objects)
+    else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
+      ignored.unshift('spec.listeners (an operator or another cluster wrote the config entry of this name)')
+    }
     const made = checked(
       gateway,
       entry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects),
@@ -171,15 +192,19 @@ function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects:
 /** The last check of each object's entry: all routes are planned again at every change, and compiling patterns is costly. */
 const envoyChecks = new WeakMap<Gateway | Route, { readonly hash: bigint; readonly problem: string | undefined }>()
 
+/** @throws ENTRY_TAKEN */
+function rejectTaken(kind: string, name: string, { foreignEntries }: GatewayApiObjects): void {
+  const key = entryKey(kind, name)
+  if (foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
+}
+
 /**
- * Checks the entry of a Gateway or route. Its name must be free, since routes bind to a gateway by name, whoever wrote the gateway's
- * entry. And Envoy must accept it: all routes of a port are one RouteConfiguration, which Envoy accepts or rejects as a whole.
+ * Checks that Envoy accepts the entry of a Gateway or route: all routes of a port are one RouteConfiguration, which Envoy accepts or
+ * rejects as a whole.
  *
- * @throws ENTRY_TAKEN; the problem as an Error
+ * @throws the problem as an Error
  */
 function checked(source: Gateway | Route, made: ConfigEntry, objects: GatewayApiObjects): ConfigEntry {
-  const key = entryKey(made.Kind, configEntryName(made))
-  if (objects.foreignEntries?.has(key)) throw kubernetesError('ENTRY_TAKEN', { entry: key })
   const hash = entryHash(made)
   const last = envoyChecks.get(source)
   const problem = last?.hash === hash ? last.problem : newEnvoyProblem(made, undefined, objects.datacenter)
@@ -220,6 +245,13 @@ function planRoute(
   const parents = found.filter(({ listeners }) => listeners.length > 0)
   let problem: RouteProblem | undefined
   let made: ConfigEntry | undefined
+  let warning: Condition | undefined
+  const serviceOf = (backend: Backend) => {
+    const service = resolve(kind, route, backend)
+    warning ??= service.warning
+    return service.name
+  }
+  const { rejected, ignored } = unsupportedRouteFields(kind, route)
   if (parents.length > 0) {
     try {
       const Parents = parents.flatMap(({ gateway, listeners }) =>
@@ -227,7 +259,8 @@ function planRoute(
           .filter((plan) => fallbackOf(plan, gateway.listeners) === undefined)
           .map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
       )
-      const valid = routeEntry(kind, route, Parents, (backend) => resolve(kind, route, backend), objects)
+      const valid = routeEntry(kind, route, Parents, serviceOf, objects)
+      if (rejected[0] !== undefined) throw unsupported(rejected[0])
       if (Parents.length > 0) made = valid
       for (const { listeners } of parents) for (const listener of listeners) listener.routes++
     } catch (error) {
@@ -239,7 +272,8 @@ function planRoute(
     const wrong = problem && condition(problem.type, false, problem.reason, problem.message)
     return [
       refusal ?? (wrong?.type === 'Accepted' ? wrong : accepted()),
-      wrong?.type === 'ResolvedRefs' ? wrong : resolved(),
+      wrong?.type === 'ResolvedRefs' ? wrong : (warning ?? resolved()),
+      ...ignoredConditions(ignored),
     ]
   }
   const told = found.map(({ parentRef, refusal }) => ({ parentRef, conditions: conditionsOf(refusal) }))
@@ -297,8 +331,7 @@ function routeEntry(
     kind === 'HTTPRoute'
       ? { Hostnames: hostnames, Rules: entryRules(rules, serviceOf) }
       : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
-  const field = unsupportedRouteField(kind, route)
-  if (field !== undefined) throw unsupported(field)
   const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
+  rejectTaken(made.Kind, Name, objects)
   return checked(route, made, objects)
 }

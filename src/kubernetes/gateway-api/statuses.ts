@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Service } from '../api/resources.ts'
 import type { ListenerPlan } from './listeners.ts'
-import { type Condition, GATEWAY_GROUP, type ParentStatus } from './objects.ts'
+import { type Condition, condition, GATEWAY_GROUP, ignoredConditions, type ParentStatus } from './objects.ts'
 import { accepted, type GatewayPlan, type RoutePlan } from './plan.ts'
 
 /** Names this program in GatewayClasses, as those for Consul do. */
@@ -52,9 +52,22 @@ export function gatewayStatus(
   const before = gateway.status as GatewayStatus | undefined
   const addresses = addressesOf(service)
   const programmed = programmedOf(problem, addresses, isReady)
+  const missing = gateway.spec.addresses?.find(({ value }) => value && !addresses.some((each) => each.value === value))
+  const conditions = [
+    acceptedOf(gatewayPlan),
+    missing && programmed.status === 'True'
+      ? condition(
+          'Programmed',
+          false,
+          'AddressNotUsable',
+          `spec.addresses has no effect: the gateway is served at the address of its Service, not at ${missing.value}`,
+        )
+      : programmed,
+    ...ignoredConditions(gatewayPlan.ignored),
+  ]
   return {
     addresses: problem === undefined ? addresses : [],
-    conditions: timed([acceptedOf(gatewayPlan), programmed], before?.conditions, moment),
+    conditions: timed(conditions, before?.conditions, moment),
     listeners: listeners.map((plan) => {
       const { name } = plan.listener
       const old = before?.listeners?.find((each) => each.name === name)
@@ -68,11 +81,9 @@ export function gatewayStatus(
   }
 }
 
-function acceptedOf({ gateway, problem, reason, listeners }: GatewayPlan): Condition {
+function acceptedOf({ problem, reason, listeners }: GatewayPlan): Condition {
   if (problem !== undefined) return { type: 'Accepted', status: 'False', reason, message: problem }
-  const hasLabels = Object.keys(gateway.spec.infrastructure?.labels ?? {}).length > 0
-  const message = hasLabels ? 'spec.infrastructure.labels has no effect' : ''
-  if (listeners.some(({ problems }) => problems.length === 0)) return { ...accepted(), message }
+  if (listeners.some(({ problems }) => problems.length === 0)) return accepted()
   return { type: 'Accepted', status: 'False', reason: 'ListenersNotValid', message: 'no listener can be served' }
 }
 
@@ -99,7 +110,9 @@ function listenerConditions({ problems }: ListenerPlan, programmed: Condition): 
   ]
 }
 
-function addressesOf(service: Service | undefined): readonly object[] {
+export function addressesOf(
+  service: Service | undefined,
+): readonly { readonly type: string; readonly value: string }[] {
   const { type, clusterIP = '' } = service?.spec ?? {}
   if (type !== 'LoadBalancer') return clusterIP === '' ? [] : [{ type: 'IPAddress', value: clusterIP }]
   return (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) =>

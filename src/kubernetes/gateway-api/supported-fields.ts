@@ -1,14 +1,21 @@
 /**
  * The fields of Gateways and routes that the controller implements. Pure.
  *
- * Any other field may restrict access, as `tls.frontendValidation` does, and newer versions of the Gateway API add more. So an object
- * with a field that is not listed here is not accepted.
+ * An object with a field that restricts access and is not implemented is not accepted. A field that is not listed here counts as one:
+ * newer versions of the Gateway API add more. Fields that restrict nothing are ignored, and the status names them.
  */
+import { networksOf } from '#base'
 import type { Gateway, GatewayListener, Route } from './objects.ts'
 
 /** `true`: anything below the field is implemented, or is checked where it is read. */
 interface Fields {
-  readonly [name: string]: Fields | true
+  readonly [name: string]: Fields | true | 'ignored'
+}
+
+/** The paths of the fields that are set and not implemented. */
+export interface UnsupportedFields {
+  readonly rejected: string[]
+  readonly ignored: string[]
 }
 
 const fields = (...names: readonly string[]): Fields => Object.fromEntries(names.map((name) => [name, true]))
@@ -18,7 +25,10 @@ const REFERENCE = fields('group', 'kind', 'name', 'namespace')
 const GATEWAY: Fields = {
   // Ignoring the last two attaches fewer listeners and routes, never more.
   ...fields('gatewayClassName', 'listeners', 'addresses', 'allowedListeners', 'defaultScope'),
-  infrastructure: fields('labels', 'annotations'),
+  infrastructure: { labels: 'ignored', annotations: true },
+  // Backends are called with the gateway's certificate of the mesh.
+  backendTLS: 'ignored',
+  tls: { backend: 'ignored' },
 }
 
 const LISTENER: Fields = {
@@ -51,34 +61,87 @@ const ROUTES = {
       filters: FILTER,
       backendRefs: { ...BACKEND, filters: FILTER },
       timeouts: fields('request'),
-      retry: fields('attempts', 'codes'),
+      retry: { ...fields('attempts', 'codes'), backoff: 'ignored' },
+      sessionPersistence: 'ignored',
     },
   },
   TCPRoute: { ...ROUTE, rules: { name: true, backendRefs: BACKEND } },
 } as const satisfies Readonly<Record<string, Fields>>
 
-/** The path of the first field that is set and not listed. The items of a list have the fields that are listed for the list. */
-function firstUnlisted(value: unknown, listed: Fields, path: string): string | undefined {
-  if (typeof value !== 'object' || value === null) return undefined
+/** The items of a list have the fields that are listed for the list. */
+function unlisted(
+  value: unknown,
+  listed: Fields,
+  path: string,
+  found: UnsupportedFields = { rejected: [], ignored: [] },
+): UnsupportedFields {
+  if (typeof value !== 'object' || value === null) return found
   for (const [key, inner] of Object.entries(value)) {
     if (inner === undefined || inner === null) continue
     const isItem = Array.isArray(value)
     const at = isItem ? `${path}[${key}]` : path === '' ? key : `${path}.${key}`
     const below = isItem ? listed : Object.hasOwn(listed, key) ? listed[key] : undefined
-    const found = below === undefined ? at : below === true ? undefined : firstUnlisted(inner, below, at)
-    if (found !== undefined) return found
+    if (below === undefined) found.rejected.push(at)
+    else if (below === 'ignored') found.ignored.push(at)
+    else if (below !== true) unlisted(inner, below, at, found)
   }
-  return undefined
+  return found
 }
 
-/** The first unsupported field of a Gateway outside its listeners. */
-export const unsupportedGatewayField = ({ spec }: Gateway): string | undefined => firstUnlisted(spec, GATEWAY, 'spec')
+/** The keys of annotations and TLS options are free text, so only their words tell whether they restrict access. */
+const RESTRICTING_WORDS =
+  /internal|intranet|inner|private|subnet|cidr|source-?range|allow|deny|(?:white|black|block)-?list|\bacl|firewall|waf|security|address-?pool|ip-?pool|-ips?\b|balancerips|auth|mtls|mutual|client-?(?:ca|cert)|verif|validat|trust|cipher|(?:min|max|tls|ssl).?version|(?:ssl|tls).*policy/i
 
-export const unsupportedListenerField = (listener: GatewayListener): string | undefined =>
-  firstUnlisted(listener, LISTENER, '')
+function mayRestrict(key: string, value: string): boolean {
+  if (value === 'false' || key.startsWith('external-dns.')) return false
+  return RESTRICTING_WORDS.test(key) || /^(?:internal|intranet|private)$/i.test(value)
+}
 
-export const unsupportedRouteField = (kind: keyof typeof ROUTES, { spec }: Route): string | undefined =>
-  firstUnlisted(spec, ROUTES[kind], 'spec')
+/** The unsupported fields of a Gateway outside its listeners. */
+export function unsupportedGatewayFields({ spec }: Gateway): UnsupportedFields {
+  const found = unlisted(spec, GATEWAY, 'spec')
+  for (const [key, value] of Object.entries(spec.infrastructure?.annotations ?? {})) {
+    if (isCopied(key, value)) continue
+    found[mayRestrict(key, value) ? 'rejected' : 'ignored'].push(`spec.infrastructure.annotations "${key}"`)
+  }
+  return found
+}
+
+export const MIN_VERSION = 'api-gateway.consul.hashicorp.com/tls_min_version'
+export const MAX_VERSION = 'api-gateway.consul.hashicorp.com/tls_max_version'
+const TLS_VERSION = /^(?:TLS_AUTO|TLSv1_[0-3])$/
+
+export function unsupportedListenerFields(listener: GatewayListener): UnsupportedFields {
+  const found = unlisted(listener, LISTENER, '')
+  for (const [key, value] of Object.entries(listener.tls?.options ?? {})) {
+    const isVersion = key === MIN_VERSION || key === MAX_VERSION
+    if (isVersion && TLS_VERSION.test(value)) continue
+    found[isVersion || mayRestrict(key, value) ? 'rejected' : 'ignored'].push(`tls.options "${key}: ${value}"`)
+  }
+  return found
+}
+
+export const unsupportedRouteFields = (kind: keyof typeof ROUTES, { spec }: Route): UnsupportedFields =>
+  unlisted(spec, ROUTES[kind], 'spec')
+
+const isPrivate = networksOf([
+  '10.0.0.0/8',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '100.64.0.0/10',
+  '127.0.0.0/8',
+  'fc00::/7',
+])
+
+/**
+ * Whether a Gateway requests an address that may be private and that its Service does not have. The address that it gets instead is
+ * public by default.
+ */
+export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string[]): boolean =>
+  (spec.addresses ?? []).some(({ type = 'IPAddress', value = '' }) => {
+    if (type === 'Hostname' || assigned.includes(value)) return false
+    return type !== 'IPAddress' || isPrivate?.(value)
+  })
 
 /**
  * Annotations that make a cloud load balancer internal or limit its clients, with the values that do. Only these are copied to a
@@ -95,8 +158,10 @@ const SERVICE_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
   ['service.beta.kubernetes.io/load-balancer-source-ranges', /^[\da-f.:/, ]+$/i],
 ])
 
-/** The first annotation of `spec.infrastructure` that is not copied to the gateway's Service. */
-export function unsupportedAnnotation({ spec }: Gateway): string | undefined {
-  const annotations = Object.entries(spec.infrastructure?.annotations ?? {})
-  return annotations.find(([key, value]) => SERVICE_ANNOTATIONS.get(key)?.test(value) !== true)?.[0]
-}
+const isCopied = (key: string, value: string): boolean => SERVICE_ANNOTATIONS.get(key)?.test(value) === true
+
+/** The annotations of `spec.infrastructure` that are copied to the gateway's Service. */
+export const serviceAnnotations = ({ spec }: Gateway): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    Object.entries(spec.infrastructure?.annotations ?? {}).filter(([key, value]) => isCopied(key, value)),
+  )

@@ -5,6 +5,7 @@
 import { hash } from 'node:crypto'
 import type { KubeObject } from '../api/kube-api.ts'
 import { CERTIFICATES, type GatewayPlan } from './plan.ts'
+import { serviceAnnotations } from './supported-fields.ts'
 
 /** Stands in the manifests for the name of the gateway. */
 const PLACEHOLDER = 'GATEWAY-NAME'
@@ -63,8 +64,10 @@ export function workloadsOf(manifests: readonly unknown[], plan: GatewayPlan, ow
 function withSpec(object: Manifest, plan: GatewayPlan): KubeObject {
   if (object.kind === 'Service') {
     const ports = portsOf(plan).map((port) => ({ name: `gateway-${port}`, port, targetPort: port, protocol: 'TCP' }))
-    const requested = plan.gateway.spec.infrastructure?.annotations
-    const annotations = requested && { annotations: { ...object.metadata.annotations, ...requested } }
+    const requested = serviceAnnotations(plan.gateway)
+    const annotations = Object.keys(requested).length > 0 && {
+      annotations: { ...object.metadata.annotations, ...requested },
+    }
     return {
       ...object,
       metadata: { ...object.metadata, ...annotations },
