@@ -19,7 +19,19 @@ import { rounds } from '../support/long.ts'
 
 const LOOPBACK = '127.0.0.1'
 /** Services that the sidecar calls besides `api`, each for one test. */
-const OTHERS = ['pair', 'tuned', 'shrinking', 'lonely', 'guarded', 'several', 'dying', 'legacy'] as const
+const OTHERS = [
+  'pair',
+  'tuned',
+  'shrinking',
+  'lonely',
+  'guarded',
+  'several',
+  'dying',
+  'legacy',
+  'twice',
+  'rolling',
+  'cut',
+] as const
 const HOPS = ['explicit', 'transparent', 'ingress', 'gateway'] as const
 type Entry = (typeof HOPS)[number] | (typeof OTHERS)[number] | 'twin'
 
@@ -124,7 +136,7 @@ before(async () => {
     ...OTHERS.map((name) => ({
       DestinationName: name,
       LocalBindPort: ports.get(name),
-      Config: name === 'tuned' ? tuned : {},
+      Config: name === 'tuned' || name === 'cut' ? tuned : {},
     })),
   ]
   const TransparentProxy = { OutboundListenerPort: ports.get('transparent') }
@@ -452,6 +464,54 @@ test('the last healthy instance is never ejected, whatever MaxEjectionPercent al
   await hasEndpoint('tuned-critical', '/failed_eds_health')
   await responders('tuned', 12, '/bug')
   assert.match((await responders('tuned', 6)).join(), /^200 tuned-[ab]$/)
+  assert.equal((await sidecarClusters()).match(/^tuned.*outlier_check/gm)?.length, 1)
+})
+
+test('instances that share an address, as behind a load balancer, count as one and are not ejected', async () => {
+  await startInstance('twice', 'twice-a')
+  instances.set('twice-again', instances.get('twice-a')!)
+  await register('twice', 'twice-again', 'passing')
+  // Once Envoy has this one, it has those before it.
+  await startInstances('twice', 'critical')
+  await register('twice', 'twice-critical', 'critical')
+  await hasEndpoint('twice-critical', '/failed_eds_health')
+  assert.deepEqual(await responders('twice', 8, '/bug'), ['500 twice-a'])
+  assert.deepEqual(await responders('twice', 2), ['200 twice-a'])
+  // Envoy's workers learn of an ejection up to a second later, so responses alone would not show it.
+  assert.doesNotMatch(await sidecarClusters(), /^twice.*outlier_check/m)
+})
+
+test('no request fails while a rolling restart replaces the cluster', async () => {
+  await startInstances('rolling', 'a', 'b')
+  const agent = new Agent({ keepAlive: true })
+  const statuses = new Set<number>()
+  const held = Promise.race(['a', 'b'].map((id) => once(instances.get(`rolling-${id}`)!, 'request')))
+  const slow = call('rolling', '/hang')
+  const [, response] = await held
+  let isDone = false
+  const load = (async () => {
+    while (!isDone) statuses.add((await call('rolling', '/', {}, agent)).status)
+  })()
+  const restart = async () => {
+    for (const id of ['rolling-a', 'rolling-b']) {
+      await register('rolling', id, 'critical')
+      await hasEndpoint(id, '/failed_eds_health')
+      await register('rolling', id, 'passing')
+      await hasEndpoint(id, 'healthy')
+    }
+  }
+  try {
+    await restart()
+    response.end()
+    assert.equal((await slow).status, 200)
+    await failOver('rolling', 'spare')
+    await restart()
+  } finally {
+    isDone = true
+    await load
+    agent.destroy()
+  }
+  assert.deepEqual([...statuses], [200])
 })
 
 test('an ejected instance is called again when it is the only healthy one', async () => {
@@ -484,6 +544,7 @@ test('500s at one URL cause neither an outage nor a failover', async () => {
     await startInstances(service, ...ids)
     for (const each of await responders(service, 25, '/bug')) assert.match(each, new RegExp(`^500 ${service}-`))
     for (const each of await responders(service, 10)) assert.match(each, new RegExp(`^200 ${service}-`))
+    assert.match(await sidecarClusters(), new RegExp(`^failover-target~0~${service}\\..*::healthy$`, 'm'))
   }
 })
 
@@ -494,5 +555,14 @@ test('requests fail over when the only instance is unreachable and still healthy
   stopInstance('dying-a')
   await eventually('the failover target responds', async () =>
     assert.deepEqual(await responders('dying', 5), ['200 spare']),
+  )
+})
+
+test('with a MaxEjectionPercent of 100, requests fail over when several instances are unreachable', async () => {
+  await failOver('cut', 'spare')
+  await startInstances('cut', 'a', 'b')
+  for (const id of ['cut-a', 'cut-b']) stopInstance(id)
+  await eventually('the failover target responds', async () =>
+    assert.deepEqual(await responders('cut', 5), ['200 spare']),
   )
 })

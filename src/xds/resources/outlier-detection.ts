@@ -85,7 +85,31 @@ function sparingOne(endpoints: Endpoints, detection: OutlierDetection): OutlierD
 
 /** The highest percentage of all endpoints that is less than the healthy ones. */
 const safePercent = (endpoints: Endpoints): number =>
-  Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(endpoints.length, 1)) - 1
+  Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(hostCounts(endpoints).all, 1)) - 1
 
-const unhealthy = new MadeInStretches((endpoints: Endpoints) => endpoints.filter(({ Healthy }) => !Healthy))
-const healthyCount = (endpoints: Endpoints): number => endpoints.length - unhealthy.get(endpoints).length
+const healthyCount = (endpoints: Endpoints): number => hostCounts(endpoints).healthy
+
+interface HostCounts {
+  readonly all: number
+  readonly healthy: number
+}
+
+const counted = new WeakMap<Endpoints, HostCounts>()
+const addresses = new MadeInStretches((endpoints: Endpoints) =>
+  endpoints.map(({ Address, Port, Healthy }) => ({ address: `${Address}:${Port}`, Healthy })),
+)
+
+/** Envoy keeps only the first of several endpoints with one address, such as gateways behind a load balancer. */
+function hostCounts(endpoints: Endpoints): HostCounts {
+  const known = counted.get(endpoints)
+  if (known) return known
+  const seen = new Set<string>()
+  let healthy = 0
+  for (const { address, Healthy } of addresses.get(endpoints)) {
+    if (Healthy && !seen.has(address)) healthy++
+    seen.add(address)
+  }
+  const counts = { all: seen.size, healthy }
+  counted.set(endpoints, counts)
+  return counts
+}
