@@ -126,6 +126,18 @@ test('an answer that takes too long is replaced, by the time of the route and by
   assert.equal((await ask(byService, '/')).status, 504)
 })
 
+test('a request with a negative timeout outlasts one that times out', async () => {
+  const arrived = Promise.withResolvers<() => void>()
+  const slow = await app(({ url }, response) => url === '/off' && arrived.resolve(() => response.end('done')))
+  const routes = [otherFor('/off', { RequestTimeout: '-1s' }), otherFor('/', { RequestTimeout: '50ms' })]
+  const port = await caller({ api: slow, other: slow }, { routes })
+  const unlimited = ask(port, '/off')
+  const respond = await arrived.promise
+  assert.equal((await ask(port, '/')).status, 504)
+  respond()
+  assert.equal((await unlimited).text, 'done')
+})
+
 test('a service that cannot be reached, and limits of an upstream, are answered for', async () => {
   const arrived = Promise.withResolvers<() => void>()
   const slow = await app((_, answer) => arrived.resolve(() => answer.end('done')))
