@@ -34,9 +34,15 @@ export function sidecar({ clock = systemClock, random = systemRandom, limits = H
 }
 
 export async function listening(server: Server): Promise<number> {
+  const sockets = new Set<Socket>()
+  server.on('connection', (socket) => sockets.add(socket.once('close', () => sockets.delete(socket))))
   server.listen(0, LOOPBACK)
   await once(server, 'listening')
-  closers.push(() => new Promise((resolve) => server.close(resolve)))
+  // This hook runs before those of a test file, so it cannot wait for them to close their connections.
+  closers.push(() => {
+    server.close()
+    for (const socket of sockets) socket.destroy()
+  })
   const address = server.address()
   assert.ok(typeof address === 'object' && address !== null)
   return address.port
