@@ -3,6 +3,7 @@
  * as terminating, ingress and API gateways, and the built-in sidecar. Calls are allowed by default, where a gap does most harm.
  */
 import assert from 'node:assert/strict'
+import { createHmac, randomBytes } from 'node:crypto'
 import { Agent } from 'node:https'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
@@ -83,6 +84,64 @@ test('a prefix that ends in a dot, a semicolon or two slashes denies no other pa
   await permit(...['/.', '//', '/a;'].map((PathPrefix) => deny({ PathPrefix })))
   for (const path of ['/.git', '/%2egit', '//x', '/a;x']) await assertStatus(403, { path })
   for (const path of ['/', '/a', '/a%2Fb', '/ab%20c']) await assertStatus(200, { path })
+})
+
+test('a deny of a dot segment or an escaped slash denies no plain paths', async () => {
+  const prefixes = ['/../', '/%2e%2e/', '/..%2f', '/a/./', '/a%2F']
+  await permit(...prefixes.map((PathPrefix) => deny({ PathPrefix })), deny({ PathExact: '/..' }))
+  for (const path of ['/', '/a/b', '/b%20c']) await assertStatus(200, { path })
+  for (const path of ['/..%2fx', '/..%2Fx', '/a%2fb']) await assertStatus(403, { path })
+  // Envoy forwards `/x`.
+  await assertStatus(403, { path: '/../x' }, web, [world.builtIn])
+})
+
+test('a deny that is written with escapes matches that text, and the decoded path', async () => {
+  await permit(deny({ PathRegex: '.*%2f.*' }), deny({ PathExact: '/ann%40x' }), deny({ PathRegex: '/p.*[|{].*' }))
+  for (const path of ['/a%2fb', '/%61%2fb', '/ann%40x', '/ann@x', '/p|', '/p{', '/p%7c'])
+    await assertStatus(403, { path })
+  for (const path of ['/a/b', '/bob@x', '/q|']) await assertStatus(200, { path })
+  for (const to of world.inbound) {
+    for (const path of ['/p;|', '/p;{', '/p/|/..'])
+      assert.doesNotMatch((await send(to, { path }, web)).received?.url ?? '', /[|{]/, `${to.name}: ${path}`)
+  }
+})
+
+test('a deny holds for the longest paths and headers that Envoy accepts', async () => {
+  await permit(deny({ PathPrefix: '/admin' }), deny({ Header: [{ Name: 'x-role', Exact: 'admin' }] }))
+  const envoys = [world.envoy, world.oldEnvoy, world.gateway]
+  for (const path of [`${'/'.repeat(50_000)}admin`, `/${'a%2f..%2f'.repeat(6_000)}admin`])
+    await assertStatus(403, { path }, web, envoys)
+  const roles = Array.from({ length: 9_000 }, (_, index) => String(index))
+  for (const role of [`${roles},admin`, `${'\xff'.repeat(50_000)},admin`, [...roles.slice(0, 90), 'admin']])
+    await assertStatus(403, { path: '/', headers: { 'x-role': role } }, web, envoys)
+})
+
+test('a path that needs a JWT needs it in all its spellings', async () => {
+  const secret = randomBytes(32)
+  const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
+  const keys = { keys: [{ kty: 'oct', alg: 'HS256', k: secret.toString('base64url') }] }
+  const JSONWebKeySet = { Local: { JWKS: Buffer.from(JSON.stringify(keys)).toString('base64') } }
+  await world.write({ Kind: 'jwt-provider', Name: 'login', Issuer: 'login', JSONWebKeySet })
+  const signed = `${encoded({ alg: 'HS256' })}.${encoded({ iss: 'login' })}`
+  const bearer = (key: Buffer) => ({
+    authorization: `Bearer ${signed}.${createHmac('sha256', key).update(signed).digest('base64url')}`,
+  })
+  const JWT = { Providers: [{ Name: 'login' }] }
+  await permit({ ...allow({ PathPrefix: '/admin' }), JWT }, allow({ PathPrefix: '/' }))
+  const envoys = [world.envoy, world.oldEnvoy, world.gateway]
+  for (const to of envoys) await responds(to, { path: '/admin/a%2Fb', headers: bearer(secret) }, web, 200)
+  for (const path of ['/admin', '//admin', '/%2561dmin', '/x/..%2fadmin', '/;x/admin', '/admin/..%2fx']) {
+    await assertStatus(403, { path })
+    await assertStatus(403, { path, headers: bearer(randomBytes(32)) })
+  }
+  await assertStatus(200, { path: '/x/a%2Fb' })
+})
+
+test('services with any name and of any datacenter pass the handshake', async () => {
+  await world.intend([])
+  const remote = world.certificate(serviceSpiffeId(TRUST_DOMAIN, 'Other_dc-2', 'web'))
+  for (const as of [remote, ...['A.b_c', 'caf\u00e9 1', 'a/b'].map((name) => world.leaf(name))])
+    await assertStatus(200, { path: '/' }, as)
 })
 
 test('leaving a header out or repeating it passes no deny and gains no allow', async () => {

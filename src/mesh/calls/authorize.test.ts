@@ -167,6 +167,12 @@ test('a path of a rule matches however either side encodes it', () => {
   }
 })
 
+test('a deny of a character holds wherever the application would receive it', () => {
+  const of = ruleset([{ Action: 'deny', HTTP: { PathRegex: '/a.*[|{].*' } }], { allow: true })
+  for (const target of ['/a|', '/a%7C', '/a;|', '/%61;{', '/a/|/..']) assert.equal(asks(of, target), false, target)
+  assert.ok(asks(of, '/b|'))
+})
+
 test('an allow of a prefix that ends in a dot allows no other path', () => {
   const of = ruleset([{ Action: 'allow', HTTP: { PathPrefix: '/.' } }])
   assert.deepEqual([asks(of, '/.well-known'), asks(of, '/admin'), asks(of, '/./admin')], [true, false, false])
@@ -178,7 +184,8 @@ test('readPath() bears any text, and leaves no dots, double slashes or encoded l
   for (let round = 0; round < 20_000; round++) {
     const length = 1 + Math.floor(random.float() * 12)
     const text = `/${Array.from({ length }, () => parts[Math.floor(random.float() * parts.length)]).join('')}`
-    for (const reading of Object.values(readPath(text) ?? {}).flat()) {
+    const { exact = [], generous = [] } = readPath(text) ?? {}
+    for (const reading of [...exact, ...generous]) {
       assert.ok(reading.startsWith('/'))
       assert.doesNotMatch(reading, /\/\.\.?(\/|$)|%(61|41|2e)/i, text)
     }

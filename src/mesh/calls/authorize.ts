@@ -15,7 +15,7 @@ import { parseServiceSpiffeId, seesRequests } from '../names.ts'
 import type { IntentionRule, PublicListener, SidecarRuleset } from '../rulesets/ruleset.ts'
 import { type CallRequest, matchesEveryReading, matchesSomeReading, valuesOf } from './request-headers.ts'
 import { type PathReadings, pathConditions, readPath } from './request-path.ts'
-import { isAboutPresence, textFits } from './text-match.ts'
+import { isAboutPresence, type TextCondition, textFits } from './text-match.ts'
 
 /** The decision about a caller, with the rule that made it; without a rule it was the default. */
 export interface ConnectionDecision {
@@ -62,7 +62,7 @@ export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request
   const readings = readPath(request.target)
   if (!readings) return false
   const isNormalized = !ruleset.Public.Normalization?.InsecureDisablePathNormalization
-  const paths = { ...readings, literal: isNormalized ? [] : request.target.split('?', 1) }
+  const paths = { ...readings, sent: request.target.split('?', 1), isNormalized }
   const decisive = rule.Permissions.find((permission) => fits(permission, request, paths))
   return decisive ? allowsAlone(decisive) : ruleset.Public.DefaultAllow
 }
@@ -70,7 +70,7 @@ export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request
 /** Whether a permission allows what it fits, without a token. */
 const allowsAlone = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
 
-type Paths = PathReadings & { readonly literal: readonly string[] }
+type Paths = PathReadings & { readonly sent: readonly string[]; readonly isNormalized: boolean }
 
 function fits(permission: IntentionPermission, request: CallRequest, paths: Paths): boolean {
   const { HTTP } = permission
@@ -88,9 +88,15 @@ function fits(permission: IntentionPermission, request: CallRequest, paths: Path
 function pathFits(http: HttpPermission, paths: Paths, grants: boolean): boolean {
   const conditions = pathConditions(http, grants)
   if (!conditions) return true
-  const results = (['literal', 'exact', 'generous'] as const).flatMap((reading) =>
-    paths[reading].map((path) => textFits(conditions[reading], path, !grants)),
-  )
+  const { literal, exact, generous, deniesDecoded, deniesDots } = conditions
+  const match = (condition: TextCondition, texts: readonly string[]) =>
+    texts.map((text) => textFits(condition, text, !grants))
+  const results = [
+    ...match(exact, paths.exact),
+    ...match(generous, deniesDecoded ? [...paths.generous, ...paths.exact] : paths.generous),
+    ...(grants ? [] : match(literal, paths.literal)),
+    ...(paths.isNormalized && !deniesDots ? [] : match(literal, paths.sent)),
+  ]
   return grants ? results.every(Boolean) : results.some(Boolean)
 }
 

@@ -17,10 +17,14 @@ const UNRESERVED = /^[A-Za-z0-9._~-]$/
 const PRINTABLE = /^[ -~]$/
 /** Most paths: without escapes, parameters, dot segments and empty segments they have one reading. */
 const PLAIN = /^(?!.*\/[/.])\/[\w/.~-]*$/
+/** Characters that clients should encode, and Envoy may. */
+const UNSAFE = /["<>^`{|}]/
 const VALID = /^\/(?:[!"$&-~]|%(?!00)[0-9A-Fa-f]{2})*$/
 
 /** The readings of a path, without duplicates. `generous` has only those that differ from the exact reading. */
 export interface PathReadings {
+  /** The text that an application may receive, which a deny has to match too. */
+  readonly literal: readonly string[]
   readonly exact: readonly string[]
   readonly generous: readonly string[]
 }
@@ -33,25 +37,32 @@ export interface PathReadings {
  */
 export function readPath(target: string): PathReadings | undefined {
   const [path = ''] = target.split('?', 1)
-  if (PLAIN.test(path)) return { exact: [path], generous: [] }
+  if (PLAIN.test(path)) return { literal: [path], exact: [path], generous: [] }
   if (!VALID.test(path)) return undefined
   const [exact, generous] = [new Set<string>(), new Set<string>()]
   // Envoy 1.40 takes `..;x` for a dot segment, and 1.36 does not.
   const withoutDotParameters = path.replace(/([/\\](?:\.|%2e){1,2});[^/\\]*/gi, '$1')
-  for (const form of new Set([path, normalizedPath(path), normalizedPath(withoutDotParameters)])) {
+  const forwarded = [normalizedPath(path), normalizedPath(withoutDotParameters)]
+  for (const form of new Set([path, ...forwarded])) {
     const [strict, loose] = [exactReading(form), generousReading(form)]
     exact.add(strict)
     if (loose !== strict) generous.add(loose)
   }
-  return { exact: [...exact], generous: [...generous] }
+  // The built-in sidecar forwards these characters unescaped, also in parts of a path that the other readings drop.
+  const unescaped = UNSAFE.test(path) ? [path, decoded(path, UNRESERVED)] : []
+  return { literal: [...new Set([...forwarded, ...unescaped])], exact: [...exact], generous: [...generous] }
 }
 
 /** What the path of a permission requires of each reading. */
 export interface PathConditions {
-  /** For the path as it was sent, where normalisation is turned off. */
+  /** For the path as the application receives it: in a deny, and where normalisation is turned off. */
   readonly literal: TextCondition
   readonly exact: TextCondition
   readonly generous: TextCondition
+  /** Whether `generous` also applies to the exact reading: a deny of `/a%40b` denies `/a@b`, which has no other reading. */
+  readonly deniesDecoded?: boolean
+  /** Whether this is a deny of a dot segment, which only the path as it was sent can have. */
+  readonly deniesDots?: boolean
 }
 
 /** The built-in sidecar needs them for every request. */
@@ -72,13 +83,19 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | u
   if (path === '') return Regex === '' ? undefined : { literal: { Regex }, exact: { Regex }, generous: { Regex } }
   const condition = (reading: (path: string) => string): TextCondition =>
     PathExact === '' ? { Prefix: prefixReading(path, reading) } : { Exact: reading(path) }
-  // A deny of `//` or `/a;` is about that spelling, and not about all of `/` or `/a`.
-  const isAboutSpelling = !grants && /\/\/|[;\\]/.test(fullyDecoded(path))
-  return {
-    literal: PathExact === '' ? { Prefix: path } : { Exact: path },
-    exact: condition(exactReading),
-    generous: condition(isAboutSpelling ? exactReading : generousReading),
+  const literal = PathExact === '' ? { Prefix: path } : { Exact: path }
+  if (grants) return { literal, exact: condition(exactReading), generous: condition(generousReading) }
+  // A deny of `/../`, `//` or `/a;` is about that spelling, and not about all of `/` or `/a`.
+  const plain = fullyDecoded(path)
+  if (/\/\.\.?\/$/.test(PathExact === '' || plain.endsWith('/') ? plain : `${plain}/`)) {
+    const spelled = condition((text) => decoded(escaped(text), UNRESERVED))
+    return { literal, exact: spelled, generous: spelled, deniesDots: true }
   }
+  const exact = condition(exactReading)
+  if (/\/\/|[;\\]/.test(plain)) return { literal, exact, generous: exact }
+  // A deny of `/a%2F` leaves `/a/b` alone.
+  const deniesDecoded = !/%2[f5]/i.test(path) && exactReading(path) !== generousReading(path)
+  return { literal, exact, generous: condition(generousReading), deniesDecoded }
 }
 
 /** The last segment of a prefix is incomplete: `/.` stands for `/.git`, and is no dot segment. */

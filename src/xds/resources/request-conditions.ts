@@ -3,6 +3,7 @@
  *
  * Each condition uses Envoy's own matcher for a request with one reading, and the metadata of request-reader.ts for any other.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { HttpPermission } from '#codec'
 import { pathConditions } from '#mesh'
 import type { Message } from '../messages.ts'
@@ -50,11 +51,18 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   const plain = allRules([not(has(READINGS.exact)), { url_path: { path: exact } }])
   const exactly = reading([READINGS.exact], { string_match: exact })
   const generously = reading([READINGS.generous], { string_match: generous })
-  const rule = grants
-    ? anyRule([plain, allRules([exactly, anyRule([not(has(READINGS.generous)), generously])])])
-    : anyRule([plain, exactly, generously])
-  if (isNormalized) return [rule]
-  return [(grants ? allRules : anyRule)([rule, { url_path: { path: literal } }])]
+  const literally = { url_path: { path: literal } }
+  if (grants) {
+    const rule = anyRule([plain, allRules([exactly, anyRule([not(has(READINGS.generous)), generously])])])
+    return [isNormalized ? rule : allRules([rule, literally])]
+  }
+  const decoded = conditions.deniesDecoded
+    ? [
+        allRules([not(has(READINGS.exact)), { url_path: { path: generous } }]),
+        reading([READINGS.exact], { string_match: generous }),
+      ]
+    : []
+  return [anyRule([literally, ...(isDeepStrictEqual(literal, exact) ? [] : [plain]), exactly, generously, ...decoded])]
 }
 
 /** An absent header matches an inverted condition, which Envoy's `invert_match` would not do. */
