@@ -566,3 +566,21 @@ test('with a MaxEjectionPercent of 100, requests fail over when several instance
     assert.deepEqual(await responders('cut', 5), ['200 spare']),
   )
 })
+
+test('outbound extensions apply to an upstream without config entries', async (context) => {
+  const extend = (...EnvoyExtensions: readonly object[]) => write('service-defaults', 'web', { EnvoyExtensions })
+  context.after(() => extend())
+  const Script = 'function envoy_on_request(handle) handle:headers():add("x-lua", "yes") end'
+  const ResourceFilter = { ResourceType: 'route', TrafficDirection: 'outbound', Services: [{ Name: 'api' }] }
+  const Patches = [{ ResourceFilter, Op: 'add', Path: '/max_direct_response_body_size_bytes', Value: 1234 }]
+  await extend(
+    { Name: 'builtin/lua', Required: true, Arguments: { ProxyType: 'connect-proxy', Listener: 'outbound', Script } },
+    { Name: 'builtin/property-override', Required: true, Arguments: { ProxyType: 'connect-proxy', Patches } },
+  )
+  const hasScript = async (hop: Entry) => assert.equal((await call(hop)).headers?.['x-lua'], 'yes')
+  await atEveryHop('the script runs', hasScript, ['explicit', 'twin', 'transparent'])
+  await eventually('both route configurations of api are patched', async () => {
+    const routes = await admin(envoys[0]!, '/config_dump?resource=dynamic_route_configs')
+    assert.equal(routes.match(/body_size_bytes": 1234/g)?.length, 2)
+  })
+})
