@@ -4,7 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { createHmac, randomBytes } from 'node:crypto'
+import { stat } from 'node:fs/promises'
 import { Agent } from 'node:https'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
 import { createCertificateAuthority, type PemPair } from '#codec'
@@ -351,9 +353,11 @@ test("Envoy calls no instance that shows another service's certificate, and keep
     Port: world.envoy.port,
     Proxy: { DestinationServiceName: 'bank' },
   })
+  const socket = join(world.bed.root, 'wiki.sock')
   const Upstreams = [
     { DestinationName: 'bank', LocalBindPort: toBank },
     { DestinationName: 'api', LocalBindPort: toApi },
+    { DestinationName: 'wiki', LocalBindSocketPath: socket, LocalBindSocketMode: '0640' },
   ]
   await world.register({
     Name: 'shop',
@@ -366,6 +370,7 @@ test("Envoy calls no instance that shows another service's certificate, and keep
   await responds({ name: 'api', port: toApi }, { path: '/' }, undefined, 200)
   await responds({ name: 'bank', port: toBank }, { path: '/' }, undefined, 503)
   assert.match(await admin(id, '/stats?filter=cluster.bank.*fail_verify_san'), /: [1-9]/)
+  await eventually('the socket of an upstream has its mode', async () => ((await stat(socket)).mode & 0o777) === 0o640)
 
   await world.datacenter.client.expect('DELETE', `/v1/acl/token/${AccessorID}`)
   await eventually('the xDS stream ends', async () =>
