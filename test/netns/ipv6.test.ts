@@ -109,6 +109,16 @@ for (const { kind, suffix, ips } of [
       assert.doesNotMatch(output, /this is/)
     })
 
+    test('in permissive mode it reaches the application, and only while that mode is set', async () => {
+      const plaintext = get(`http://${apiPod}:8080/`)
+      await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
+      await put('/v1/config', { Kind: 'service-defaults', Name: apiName, MutualTLSMode: 'permissive' })
+      await until(node, plaintext, /this is api/)
+      assert.notEqual((await node.try(get(`http://${apiPod}:20000/`))).status, 0, 'the public port still requires mTLS')
+      await put('/v1/config', { Kind: 'service-defaults', Name: apiName, MutualTLSMode: 'strict' })
+      await fails(node, plaintext)
+    })
+
     test('IPv6 addresses outside of the mesh are reachable unless MeshDestinationsOnly is set', async () => {
       const outside = get(`${API}/v1/status/leader`)
       await until(web.machine, outside, /:8300/)
