@@ -37,12 +37,13 @@ before(async () => {
 })
 after(() => federation.close())
 
+function used(): number {
+  collect()
+  return process.memoryUsage().heapUsed
+}
+
 /** By how much the heap grows when a check changes before each question. */
 async function keptBy(ask: (round: number) => unknown): Promise<number> {
-  const used = () => {
-    collect()
-    return process.memoryUsage().heapUsed
-  }
   await ask(ROUNDS)
   const atFirst = used()
   for (let round = 0; round < ROUNDS; round++) {
@@ -72,4 +73,27 @@ test('so do short answers over HTTP to requests that differ in a header', async 
   socket.destroy()
   await served.close()
   assert.ok(kept < MAX_KEPT_BYTES, `${kept} bytes`)
+})
+
+test('a cached query result does not keep the rest of its URL in memory', async (context) => {
+  const served = await serveApi(federation.dc1.endpoints)
+  const { socket, ask } = await open(served.port)
+  context.after(() => {
+    socket.destroy()
+    return served.close()
+  })
+  const padding = 'x'.repeat(15_000)
+  const requests = 300
+  for (const target of [
+    (name: string) => `/v1/kv/${name}?`,
+    (name: string) => `/v1/health/service/web?tag=${name}&`,
+    (name: string) => `/v1/catalog/nodes?node-meta=${name}:${name}&`,
+  ]) {
+    const read = (n: number) => ask(get(`${target(`a-name-long-enough-to-be-sliced-${n}`)}unused=${padding}`))
+    await read(requests)
+    const atFirst = used()
+    for (let n = 0; n < requests; n++) await read(n)
+    const keptPerRequest = (used() - atFirst) / requests
+    assert.ok(keptPerRequest < padding.length, `${target('NAME')}: ${keptPerRequest} bytes`)
+  }
 })

@@ -111,7 +111,8 @@ export interface ReadPlanOptions<A, R> extends ReadTraits {
 }
 
 export function readPlan<A, R>(options: ReadPlanOptions<A, R>): ReadPlan {
-  return new Plan(options)
+  // V8 keeps a whole URL in memory for each substring of it, and cached query results outlive their request.
+  return new Plan({ ...options, args: structuredClone(options.args) })
 }
 
 class Plan<A, R> implements ReadPlan {
