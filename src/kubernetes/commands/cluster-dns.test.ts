@@ -130,6 +130,21 @@ test('on each of the three ways the domain is written once, moves with the Servi
   }
 })
 
+test('access to the ConfigMap coredns is enough, unless the Corefile imports coredns-custom', async () => {
+  const restricted = (Corefile: string) => {
+    const tools = cluster({ coredns: { Corefile } }, { containers: [], volumes: [{ configMap: { name: 'extra' } }] })
+    const get = <T>(args: readonly string[]) =>
+      args[1] === 'coredns' ? tools.get<T>(args) : Promise.reject(new Error('Forbidden'))
+    return { ...tools, get }
+  }
+  const tools = restricted(COREFILE)
+  assert.equal(await forwardDomain(HERE, tools), true)
+  assert.equal(await forgetDomain('consul', tools), true)
+  assert.deepEqual(tools.maps, { coredns: { Corefile: COREFILE } })
+  await assert.rejects(forwardDomain(HERE, restricted(MANAGED)), /Forbidden/)
+  await assert.rejects(forgetDomain('consul', restricted(MANAGED)), /Forbidden/)
+})
+
 test('what an earlier release wrote is reported, updated and removed', async () => {
   const plain = cluster({ coredns: { Corefile: COREFILE + EARLIER } })
   assert.match((await forwardingProblem(HERE, plain))?.text ?? '', /outdated/)

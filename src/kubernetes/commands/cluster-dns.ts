@@ -4,6 +4,7 @@
  * There are three ways: the Corefile of CoreDNS; the ConfigMap `coredns-custom`, where a provider manages the Corefile; and the
  * stub domains of kube-dns. All pods depend on this configuration, so a change that may break it is rejected.
  */
+import { messageOf } from '#base'
 import type { Service } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
@@ -63,6 +64,22 @@ async function fileOf(configMap: string, key: string, tools: Tools): Promise<Fil
   return { configMap, key, read: await tools.get<ConfigMap>(['configmap', configMap, '--namespace', NAMESPACE]) }
 }
 
+/** Treats a ConfigMap that the user may not read as absent: access to the one that is edited is enough. */
+function fileIfAllowed(configMap: string, key: string, tools: Tools): Promise<File> {
+  return fileOf(configMap, key, tools).catch((error: unknown) => {
+    if (!/\bforbidden\b/i.test(messageOf(error))) throw error
+    return { configMap, key, read: undefined }
+  })
+}
+
+/** The domain's key in `coredns-custom`, and whether the Corefile imports it. */
+async function customFileOf(main: File, domain: string, tools: Tools) {
+  const imports = parseCorefile(textOf(main) ?? '')?.imports ?? []
+  const isManaged = imports.some((pattern) => pattern.endsWith('custom/*.server'))
+  const custom = await (isManaged ? fileOf : fileIfAllowed)(CUSTOM, customKey(domain), tools)
+  return { custom, imports, isManaged }
+}
+
 function withoutBlock(file: File, domain: string): Edit {
   const before = textOf(file)
   if (before === undefined) return { ...file, text: null }
@@ -79,9 +96,7 @@ function canVerify(image: string): boolean {
 /** The edits for CoreDNS. A removal comes first, so that CoreDNS never loads the zone twice. */
 async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
   const { domain } = forwarded
-  const imports = parseCorefile(textOf(main) ?? '')?.imports ?? []
-  const custom = await fileOf(CUSTOM, customKey(domain), tools)
-  const isManaged = imports.some((pattern) => pattern.endsWith('custom/*.server'))
+  const { custom, imports, isManaged } = await customFileOf(main, domain, tools)
   const [target, other] = isManaged ? [custom, main] : [main, custom]
   // A user who may edit the ConfigMap need not be allowed to read the Deployment.
   const deployment = await tools
@@ -91,7 +106,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   const mounted = volumes
     .flatMap(({ configMap }) => configMap?.name ?? [])
     .filter((name) => name !== CUSTOM && name !== main.configMap)
-  const maps = [main, custom, ...(await Promise.all(mounted.map((name) => fileOf(name, '', tools))))]
+  const maps = [main, custom, ...(await Promise.all(mounted.map((name) => fileIfAllowed(name, '', tools))))]
   const imported = maps
     .flatMap((map) => Object.keys(map.read?.data ?? {}).map((key) => ({ ...map, key })))
     .filter(({ key }) => key !== main.key && imports.some((pattern) => matchesFile(pattern, key)))
@@ -190,7 +205,7 @@ async function clusterIpOf(service: string, tools: Tools): Promise<string | unde
  */
 async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
   for (const name of NODE_LOCAL) {
-    const text = textOf(await fileOf(name, 'Corefile', tools))
+    const text = textOf(await fileIfAllowed(name, 'Corefile', tools))
     if (text === undefined) continue
     const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools)))
     if (String(stubs?.[domain]) === address) continue
@@ -237,7 +252,7 @@ export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): P
 export async function forgetDomain(domain: string, tools: Tools, address?: string): Promise<boolean> {
   const main = await fileOf('coredns', 'Corefile', tools)
   if (textOf(main) !== undefined) {
-    const custom = await fileOf(CUSTOM, customKey(domain), tools)
+    const { custom } = await customFileOf(main, domain, tools)
     return apply([withoutBlock(main, domain), withoutBlock(custom, domain)], tools)
   }
   const file = await fileOf('kube-dns', 'stubDomains', tools)
