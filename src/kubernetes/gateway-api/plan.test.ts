@@ -261,6 +261,15 @@ test('a Gateway or listener with an unsupported field that may restrict access i
   }
 })
 
+test('an annotation that turns public access off keeps a Gateway from being served in public', () => {
+  const isServed = (key: string, value: string) =>
+    gatewayWith({ infrastructure: { annotations: { [key]: value } } }).listeners.length > 0
+  assert.equal(isServed('load-balancer.hetzner.cloud/disable-public-network', 'true'), false)
+  assert.equal(isServed('example.com/public', 'false'), false)
+  assert.equal(isServed('load-balancer.hetzner.cloud/disable-public-network', 'false'), true)
+  assert.equal(isServed('example.com/public', 'true'), true)
+})
+
 test('a Gateway with an unsupported field that restricts nothing is served, and its status names the field', () => {
   const annotations = {
     'external-dns.alpha.kubernetes.io/hostname': 'a.test',

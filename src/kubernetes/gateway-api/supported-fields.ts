@@ -93,6 +93,7 @@ const RESTRICTING_WORDS =
   /internal|intranet|inner|private|subnet|cidr|source-?range|allow|deny|(?:white|black|block)-?list|\bacl|firewall|waf|security|address-?pool|ip-?pool|-ips?\b|balancerips|auth|mtls|mutual|client-?(?:ca|cert)|verif|validat|trust|cipher|(?:min|max|tls|ssl).?version|(?:ssl|tls).*policy/i
 
 function mayRestrict(key: string, value: string): boolean {
+  if (/public/i.test(key) && value === String(/disable/i.test(key))) return true
   if (value === 'false' || key.startsWith('external-dns.')) return false
   return RESTRICTING_WORDS.test(key) || /^(?:internal|intranet|private)$/i.test(value)
 }
