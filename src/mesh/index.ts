@@ -94,7 +94,7 @@ export type * from './rulesets/ruleset.ts'
 export { MeshGatewayRuleset, SidecarRuleset } from './rulesets/schema.ts'
 export { withDistinctServerNames } from './rulesets/server-names.ts'
 export { isTransparent, type TransparentInputs, transparentPlaces, virtualQuestion } from './rulesets/transparent.ts'
-export { upstreamChain } from './rulesets/upstream-chain.ts'
+export { isPlaceholderChain, placeholderChain, upstreamChain } from './rulesets/upstream-chain.ts'
 export {
   gatewayDatacenters,
   type UpstreamContext,

@@ -61,7 +61,7 @@ interface Said {
   readonly jwtProviders: readonly JwtProvider[]
   readonly mesh: Mesh | undefined
   readonly leaf: RulesetLeaf
-  /** Upstreams whose instances another datacenter does not show to the proxy's token. */
+  /** Upstreams whose chain is invalid, or whose instances another datacenter does not show to the proxy's token. */
   readonly unseen: readonly string[]
 }
 
@@ -120,7 +120,7 @@ export class AlikeParts implements Endable {
     this.#leafs = new LeafParts(factory)
   }
 
-  /** @throws CA_NOT_READY while there is no authority; CHAIN_INVALID, CHAIN_TOO_LARGE */
+  /** @throws CA_NOT_READY while there is no authority */
   get(): Promise<Alike> {
     return this.#building.get(() => this.#build())
   }

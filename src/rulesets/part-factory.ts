@@ -17,7 +17,7 @@ const NS_PER_MS = 1e6
 /** What the rulesets of a server have in common. */
 export interface RulesetCommons {
   readonly answers: CommonParts<FollowedPart<unknown>>
-  readonly chains: CommonParts<TablePart<CompiledDiscoveryChain>>
+  readonly chains: CommonParts<CommonChain>
   readonly parts: CommonParts<Endable>
 }
 
@@ -35,40 +35,46 @@ export interface PartOwner {
   readonly onChange: () => void
 }
 
-/** The chain of an upstream. */
-export class ChainPart implements Endable {
-  readonly #use: PartUse<TablePart<CompiledDiscoveryChain>>
-  readonly #log: Logger
-  #last: CompiledDiscoveryChain | undefined
+type Compile = (tx: ReadTx) => CompiledDiscoveryChain
 
-  constructor(use: PartUse<TablePart<CompiledDiscoveryChain>>, log: Logger) {
-    this.#use = use
+/** A discovery chain that proxies share. Invalid entries of one upstream must not hold back a proxy's intentions. */
+class CommonChain implements Endable {
+  readonly #part: TablePart<CompiledDiscoveryChain>
+  readonly #log: Logger
+  #lastValid: CompiledDiscoveryChain | undefined
+
+  constructor(part: TablePart<CompiledDiscoveryChain>, log: Logger) {
+    this.#part = part
     this.#log = log
   }
 
   /**
-   * The chain, or its last valid version: replicated entries of one upstream must not hold back the proxy's intentions.
+   * The chain, or its last valid version.
    *
    * @param compile - called when there is no chain, or an entry has changed that it was compiled from
+   * @param placeholder - called when that throws, and there is no valid version
    */
-  get(compile: (tx: ReadTx) => CompiledDiscoveryChain): CompiledDiscoveryChain {
-    this.#last = this.#use.part.get([], (tx) => {
+  get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
+    return this.#part.get([], (tx) => {
       try {
-        return compile(tx)
+        this.#lastValid = compile(tx)
+        return this.#lastValid
       } catch (error) {
-        if (!this.#last) throw error
-        const facts = { service: this.#last.ServiceName, error: messageOf(error) }
-        this.#log.warn('failed to compile a discovery chain: proxies keep its last valid version', facts)
-        return this.#last
+        const chain = this.#lastValid ?? placeholder(tx)
+        const facts = { service: chain.ServiceName, error: messageOf(error) }
+        this.#log.warn('failed to compile a discovery chain: proxies keep its last valid version, if any', facts)
+        return chain
       }
     })
-    return this.#last
   }
 
   end(): void {
-    this.#use.end()
+    this.#part.end()
   }
 }
+
+/** The chain of an upstream. */
+export type ChainPart = PartUse<CommonChain>
 
 /** The answer to a read that others may have asked, too. */
 class CommonAnswer<R> implements FollowedPart<R> {
@@ -117,8 +123,9 @@ export class PartFactory {
    * @param key - says all that the chain is compiled from, besides config entries
    */
   chain(key: string): ChainPart {
-    const make = (onChange: () => void) => new TablePart<CompiledDiscoveryChain>(this.dependencies.state, onChange)
-    return new ChainPart(this.#commons.chains.use(key, this.#owner.onChange, make), this.dependencies.log)
+    const { state, log } = this.dependencies
+    const make = (onChange: () => void) => new CommonChain(new TablePart(state, onChange), log)
+    return this.#commons.chains.use(key, this.#owner.onChange, make)
   }
 
   /** Makes parts of the same rights that tell another function of their changes. */

@@ -24,8 +24,10 @@ import {
   type EntrySource,
   gatewayDatacenters,
   gatewayOf,
+  isPlaceholderChain,
   type LedTo,
   ledTo,
+  placeholderChain,
   type RulesetUpstream,
   type UpstreamQuestion,
   upstreamChain,
@@ -77,33 +79,40 @@ export class UpstreamParts {
   /** By datacenter. */
   readonly #gateways = new NamedParts<TablePart<readonly CheckServiceNode[]>>()
   #unseen: readonly string[] = []
+  /** The services whose chain is a placeholder. */
+  #invalid: readonly string[] = []
 
   constructor(factory: PartFactory) {
     this.#factory = factory
   }
 
-  /** Upstreams whose instances another datacenter does not show to the proxy's token. */
+  /** Upstreams whose chain is invalid, or whose instances another datacenter does not show to the proxy's token. */
   get unseen(): readonly string[] {
-    return this.#unseen
+    return [...this.#unseen, ...this.#invalid.map((name) => `upstream "${name}": its discovery chain is invalid`)]
   }
 
-  /** The upstreams, in the order of their questions. @throws CHAIN_INVALID, CHAIN_TOO_LARGE */
+  /** The upstreams, in the order of their questions. */
   async build(questions: readonly UpstreamQuestion[]): Promise<readonly BuiltUpstream[]> {
     const { datacenter } = this.#factory.here
     this.#chains.keepOnly(questions.map(chainKey))
     this.#upstreams.keepOnly(questions.map(({ listener }) => listener.Name))
     const chains = questions.map((question) => {
       const key = chainKey(question)
-      const part = this.#chains.of(key, () => this.#factory.chain(key))
-      return part.get((tx) => chainOf(entrySource(tx), question))
+      const { part } = this.#chains.of(key, () => this.#factory.chain(key))
+      return part.get(
+        (tx) => chainOf(entrySource(tx), question),
+        (tx) => placeholderChain(entrySource(tx), question),
+      )
     })
     const targets = questions.map((question, index) => watchedTargets(question, chains[index]!, datacenter))
     const instances = await this.#instancesOf(targets.flat())
+    this.#invalid = [...new Set(chains.filter(isPlaceholderChain).map(({ ServiceName }) => ServiceName))]
     const gateways = this.#gatewaysOf(chains)
     return questions.map((question, index) => {
       const chain = chains[index]!
-      const ofTarget = (target: DiscoveryTarget) => instances.get(nameOf(target)) ?? NONE
-      const ofDatacenter = (name: string) => gateways.get(name) ?? NONE
+      const isValid = !isPlaceholderChain(chain)
+      const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
+      const ofDatacenter = (name: string) => (isValid && gateways.get(name)) || NONE
       const inputs = [...targets[index]!.map(ofTarget), ...gatewayDatacenters(chain, datacenter).map(ofDatacenter)]
       const upstream = this.#upstreams
         .of(question.listener.Name, () => new DerivedPart())

@@ -321,6 +321,41 @@ test('the last good version of a listener keeps its cluster until it is replaced
   assert.deepEqual(taking(stream), ['listeners +out:2', 'endpoints -old', 'clusters -old'])
 })
 
+/** A stream whose Envoy has had the listener `out` and the cluster `old` from another server. */
+function reconnected(): DeltaStream {
+  const stream = new DeltaStream()
+  stream.request(asks('clusters', { initialVersions: { old: '1', unused: '1' } }))
+  stream.request(asks('endpoints', { subscribe: ['old'], initialVersions: { old: '1' } }))
+  stream.request(asks('listeners', { initialVersions: { in: '1', out: '1' } }))
+  return stream
+}
+
+test('a last good version from an earlier stream keeps its clusters, and an inbound one is removed', () => {
+  const changed = resources({ listeners: ['!in:2', 'out:2'] })
+  const treatment: Treatment = { ...FAILING_CLOSED, failsClosed: (_, { enforces }) => enforces }
+  const removals = (stream: DeltaStream) => {
+    stream.update(changed, undefined, treatment)
+    return telling(stream, ['in:2', 'out:2']).answers.flatMap((each) => each.match(/-\w+/g) ?? [])
+  }
+  const unknown = reconnected()
+  assert.deepEqual([...new Set(removals(unknown))], ['-in'])
+  unknown.retry()
+  assert.deepEqual(taking(unknown).slice(-2), ['endpoints -old', 'clusters -old -unused'])
+
+  const known = reconnected()
+  const same = resources({ clusters: ['old', 'unused'], endpoints: ['old'], listeners: ['!in', 'out@old'] })
+  known.update(same, undefined, treatment)
+  assert.deepEqual(taking(known), [])
+  assert.deepEqual([...new Set(removals(known))], ['-in', '-unused'])
+})
+
+test('the placeholder of an invalid upstream replaces no listener, and holds back no intentions', () => {
+  const stream = reconnected()
+  const placeholders = resources({ clusters: ['invalid'], listeners: ['!in:2', 'out:2@invalid', 'new@invalid'] })
+  stream.update(placeholders, undefined, { ...FAILING_CLOSED, pending: new Set(['out', 'new']) })
+  assert.deepEqual(taking(stream), ['clusters +invalid:1', 'listeners +in:2', 'listeners +new:1'])
+})
+
 /** An Envoy that takes answers when it likes, and asks for the children of what it has. */
 class SmallEnvoy {
   readonly has = new Map<ResourceKind, Map<string, EncodedResource>>(KINDS.map((kind) => [kind, new Map()]))

@@ -150,10 +150,11 @@ export class DeltaStream {
     responses.push(...this.#probe(resources))
     if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
     if (responses.length > 0 || this.#isHolding || !this.#mayRemove()) return responses
-    const inUse = this.#fallbacks.clustersInUse(this.#subscriptions)
     for (const kind of REFERRED) {
       const subscription = this.#subscriptions.get(kind)
       const removed = [...(subscription?.known.keys() ?? [])].filter((name) => !resources[kind].has(name))
+      if (removed.length === 0) continue
+      const inUse = this.#fallbacks.clustersInUse(this.#subscriptions)
       const unused = removed.filter((name) => !inUse.has(name))
       if (subscription && unused.length > 0) return [this.#send(kind, subscription, [], unused)]
     }
@@ -275,7 +276,9 @@ export class DeltaStream {
     const unsent: EncodedResource[] = []
     for (const name of subscription.isWildcard ? all[kind].keys() : subscription.names) {
       const resource = this.#offered(kind, subscription, name, all)
-      if (resource && subscription.known.get(name) !== resource.version) unsent.push(resource)
+      if (!resource) continue
+      if (subscription.known.get(name) !== resource.version) unsent.push(resource)
+      else if (isDivisible(kind)) subscription.recognize(resource)
     }
     return unsent
   }
@@ -287,7 +290,7 @@ export class DeltaStream {
     name: string,
     all: EncodedResources,
   ): EncodedResource | undefined {
-    const isPending = (kind === 'clusters' || kind === 'endpoints') && this.#treatment.pending.has(name)
+    const isPending = kind !== 'secrets' && this.#treatment.pending.has(name) && !all[kind].get(name)?.enforces
     if (isPending && subscription.has(name)) return undefined
     const isMissing = isPending || !all[kind].has(name)
     // A cluster that is still in use may be warming, and must not become active without its endpoints.

@@ -26,7 +26,10 @@ export interface Treatment {
   readonly failsClosed: (kind: DivisibleKind, resource: EncodedResource) => boolean
   /** Whether a route table holds the routes of several services. */
   readonly isShared: (routes: string) => boolean
-  /** The clusters whose endpoints are not known yet. Their resources are placeholders, for an Envoy that has none. */
+  /**
+   * Placeholders, for an Envoy that has no resource of that name: clusters whose endpoints are not known yet, with those endpoints,
+   * and the listener and route table of an upstream whose chain is invalid.
+   */
   readonly pending: ReadonlySet<string>
 }
 

@@ -180,9 +180,13 @@ export class Fallbacks {
     const names = new Set<string>()
     for (const kind of ['listeners', 'routes'] as const) {
       const subscription = subscriptions.get(kind)
-      if (!subscription || (subscription.rejections.size === 0 && !this.isolates)) continue
-      for (const resource of subscription.accepted.values())
-        for (const name of resource?.clusters ?? []) names.add(name)
+      if (!subscription) continue
+      for (const [name, resource] of subscription.accepted) {
+        const isPending = this.#desired?.treatment.pending.has(name)
+        if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
+        // A version from an earlier stream may name any cluster of that stream.
+        for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
+      }
     }
     for (const name of names) {
       const { clusters = [], children = [] } = subscriptions.get('clusters')?.leaving.get(name) ?? {}
@@ -191,6 +195,9 @@ export class Fallbacks {
     return names
   }
 }
+
+const earlierClusters = (subscriptions: Subscriptions): readonly string[] =>
+  (['clusters', 'endpoints'] as const).flatMap((kind) => [...(subscriptions.get(kind)?.initialNames ?? [])])
 
 function isShared(listener: EncodedResource, codec: ResourceCodec): boolean {
   let shared = sharedListeners.get(listener)

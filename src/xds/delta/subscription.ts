@@ -35,7 +35,7 @@ export class Subscription {
   readonly known = new Map<string, string>()
   /** Subscribed names for which Envoy waits for a response. */
   readonly awaited = new Set<string>()
-  /** Listeners and route tables that Envoy has ACKed. The content of those from an earlier stream is not known. */
+  /** Listeners and route tables that Envoy has ACKed. The content of those from an earlier stream is not known until recognize(). */
   readonly accepted = new Map<string, EncodedResource | undefined>()
   /** The last version of resources that are gone or not known now, while Envoy may still use them. */
   readonly leaving = new Map<string, EncodedResource>()
@@ -74,6 +74,16 @@ export class Subscription {
   /** Whether Envoy is known to have some version of a resource. */
   has(name: string): boolean {
     return (this.known.get(name) ?? UNCERTAIN) !== UNCERTAIN
+  }
+
+  /** The resources that Envoy still has as it reported them from an earlier stream. */
+  get initialNames(): Iterable<string> {
+    return this.#initial?.keys() ?? []
+  }
+
+  /** Envoy has this version. If it is from an earlier stream, its content is known now, since a version is a hash. */
+  recognize(resource: EncodedResource): void {
+    if (this.#initial?.has(resource.name)) this.accepted.set(resource.name, resource)
   }
 
   isRejected({ name, version }: EncodedResource): boolean {
