@@ -29,6 +29,7 @@ export const placeholderChain = (
   question: Pick<UpstreamQuestion, 'chain' | 'port'>,
 ): CompiledDiscoveryChain => ({ ...upstreamChain(defaultsOf(source), question), CustomizationHash: INVALID })
 
+/** Whether a chain is from placeholderChain(). */
 export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean => chain.CustomizationHash === INVALID
 
 /** The way to an upstream, as config entries say it. @throws CHAIN_INVALID, CHAIN_TOO_LARGE */

@@ -143,6 +143,7 @@ export class DeltaStream {
     const resources = this.#resources
     if (!resources) return []
     this.#nowMs = nowMs
+    this.#fallbacks.setTime(nowMs)
     this.#wakeMs = Infinity
     this.#isHolding = false
     this.#holdsIntentions = false

@@ -13,6 +13,9 @@ import type { Subscription } from './subscription.ts'
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 
+/** How long a search for faults may leave outdated intentions in force. */
+export const SEARCH_MS = 400
+
 /** What a proxy should have. */
 interface Desired {
   readonly resources: EncodedResources
@@ -27,6 +30,7 @@ interface Isolated {
   readonly isolation: Isolation
   /** The last version that was offered. */
   version?: string | undefined
+  searchingSinceMs?: number | undefined
   /** The faults that takeFaults() has returned. */
   reported: ReadonlySet<string>
   /** Whether a probe has found a fault since. */
@@ -41,6 +45,15 @@ const sharedListeners = new WeakMap<EncodedResource, boolean>()
 export class Fallbacks {
   #desired: Desired | undefined
   readonly #isolated = new Map<string, Isolated>()
+  #nowMs = 0
+
+  /** Needs no timer: a search is a series of probes, and the time is set after each. */
+  setTime(nowMs: number): void {
+    this.#nowMs = nowMs
+    for (const each of this.#isolated.values()) {
+      each.searchingSinceMs = each.isolation.isSearching ? (each.searchingSinceMs ?? nowMs) : undefined
+    }
+  }
 
   update(desired: Desired, subscriptions: Subscriptions): void {
     this.#desired = desired
@@ -74,12 +87,21 @@ export class Fallbacks {
     if (!isolated) return undefined
     const { isolation } = isolated
     if (whole && !isolation.hasFaults) return whole
-    if (isolation.isSearching) return undefined
+    if (isolation.isSearching) return wanted.enforces ? this.#interim(isolated, subscription) : undefined
     const { candidate } = isolation
     isolated.version = candidate?.version
     if (!candidate || !subscription.isRejected(candidate)) return candidate
     isolation.search()
     return undefined
+  }
+
+  /** Replaces a version with outdated intentions when the search is overdue. */
+  #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
+    const { name, isolation, searchingSinceMs = Infinity } = isolated
+    if (this.#nowMs < searchingSinceMs + SEARCH_MS || !subscription.accepted.has(name)) return undefined
+    const { interim } = isolation
+    isolated.version = interim.version
+    return subscription.isRejected(interim) ? undefined : interim
   }
 
   /** Whether a listener is to be removed, because Envoy accepts no version and the last one would let denied callers in. */
@@ -121,7 +143,8 @@ export class Fallbacks {
       const isWanted = this.#desired?.resources[kind].get(name)?.version === version
       const key = keyOf(kind, name)
       if (isWanted) subscription.rejections.delete(name)
-      if (isWanted || this.#isolated.get(key)?.isolation.hasFaults === false) this.#isolated.delete(key)
+      const isolation = this.#isolated.get(key)?.isolation
+      if (isWanted || !(isolation?.hasFaults || isolation?.isSearching)) this.#isolated.delete(key)
     }
   }
 

@@ -80,6 +80,11 @@ export class Isolation {
   #due = new Set<string>()
   /** How many suspects the next probe holds; 0 checks the parts that count as valid, since a file may be gone. Undefined: no search. */
   #span: number | undefined
+  /** How many faults this search has found. */
+  #found = 0
+  /** Whether the span doubles with each ACK. Where faults are many, bisecting all suspects for each would take long. */
+  #widens = false
+  #interim: { readonly wanted: EncodedResource; readonly resource: EncodedResource } | undefined
   #candidate: { readonly resource: EncodedResource | undefined } | undefined
   /** The version that the last search ended with. If Envoy rejects that, no part is at fault: a port may be taken. */
   #verified: string | undefined
@@ -132,6 +137,20 @@ export class Isolation {
     return this.#candidate.resource
   }
 
+  /** For a search that takes long: the resource with all parts closed that are not known to be valid. One for each wanted version. */
+  get interim(): EncodedResource {
+    const { wanted } = this.#versions
+    if (this.#interim?.wanted !== wanted) {
+      const { parts, assemble } = this.#analysis
+      const choice = this.#chosen().map((form, at) => {
+        if (!form || at === 0 || this.#valid.has(form.id) || !isOpen(parts[at]!, form.value)) return form?.value
+        return parts[at]!.closed[0]
+      })
+      this.#interim = { wanted, resource: this.#codec.encodeOne(this.#kind, assemble(choice)) }
+    }
+    return this.#interim.resource
+  }
+
   /** Envoy rejects the candidate: begins a search, unless there is nothing more to find. */
   search(): void {
     if (this.#span === undefined && this.candidate?.version !== this.#verified) this.#span = 0
@@ -156,12 +175,17 @@ export class Isolation {
     const suspects = [...chosen.keys()].filter((index) => this.#isSuspect(chosen, index))
     if (suspects.length === 0) {
       this.#span = undefined
+      this.#found = 0
+      this.#widens = false
+      this.#interim = undefined
       this.#verified = this.candidate?.version
       return undefined
     }
     // Parts follow those that contain them, so none is tried without its parent.
     const tried = suspects.slice(0, this.#span || suspects.length)
     return this.#trial(chosen, tried, (reason) => {
+      this.#widens = tried.length === 1 && ++this.#found > 1
+      if (this.#widens) this.#span = 1
       if (tried.length > 1) {
         this.#span = tried.length >> 1
         return false
@@ -201,6 +225,7 @@ export class Isolation {
       // After the ACK of one half the span stays, since the part at fault is in the other.
       if (this.#span === 0 || (this.#span !== undefined && reason !== undefined)) this.#span = Infinity
       if (reason !== undefined) return onRejected(reason)
+      if (this.#widens && this.#span) this.#span *= 2
       for (const { id } of tried.flatMap((index) => chosen[index] ?? [])) {
         this.#valid.add(id)
         this.#due.delete(id)

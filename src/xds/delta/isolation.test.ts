@@ -1,0 +1,64 @@
+/**
+ * The search for faults in a shared inbound listener, with a slow Envoy that rejects every filter chain named `bad`.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { tcpProxyToAny } from '../resources/http-manager.ts'
+import type { Listener } from '../resources/kinds.ts'
+import { addressOf } from '../resources/values.ts'
+import { DeltaStream } from './delta-stream.ts'
+import { PROBE } from './divided.ts'
+import { ResourceEncoder } from './encoder.ts'
+import { SEARCH_MS } from './fallbacks.ts'
+import { FAILING_CLOSED } from './treatment.ts'
+
+const ROUND_TRIP_MS = 20
+const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVersions: {} } as const
+
+test('many faults are found with few probes, and outdated intentions do not stay until then', async () => {
+  const encoder = await ResourceEncoder.load()
+  const stream = new DeltaStream()
+  stream.request({ ...REQUEST, responseNonce: '', refusal: undefined })
+  let nowMs = 0
+  let probes = 0
+  /** Sends a listener with these chains. @returns each version that Envoy has ACKed, and when */
+  const tell = (names: readonly string[]) => {
+    const listener: Listener = {
+      ...{ name: 'gateway', address: addressOf({ Address: '127.0.0.1', Port: 1 }), traffic_direction: 'INBOUND' },
+      filter_chains: names.map((name, at) => ({
+        filter_chain_match: { server_names: [`service-${at}`] },
+        filters: [tcpProxyToAny(name, { cluster: 'any' })],
+      })),
+    }
+    const all = { secrets: [], clusters: [], endpoints: [], listeners: [listener], routes: [] }
+    stream.update(encoder.encode(all, undefined, assert.ifError), undefined, FAILING_CLOSED, encoder)
+    const startMs = nowMs
+    const acked: { readonly afterMs: number; readonly chains: readonly unknown[] }[] = []
+    for (let [response] = stream.next(nowMs); response; [response] = stream.next(nowMs)) {
+      const [resource] = response.resources
+      const decoded: Listener = resource ? encoder.decode('listeners', resource) : {}
+      const chains = (decoded.filter_chains ?? []).map(
+        ({ filters }) => filters?.[0]?.typed_config?.['stat_prefix'] ?? 'closed',
+      )
+      const refusal = chains.includes('bad') ? 'bad' : undefined
+      if (resource?.name === PROBE) probes++
+      else if (resource && !refusal) acked.push({ afterMs: nowMs - startMs, chains })
+      nowMs += ROUND_TRIP_MS
+      stream.request({ ...REQUEST, responseNonce: response.nonce, refusal })
+    }
+    return acked
+  }
+  const many = (name: string): string[] => Array(100).fill(name)
+  tell([...many('good'), 'allows', 'unchanged'])
+  const acked = tell([...many('bad'), 'denies', 'unchanged'])
+  assert.deepEqual(
+    acked.map(({ chains }) => chains),
+    [
+      [...many('closed'), 'closed', 'unchanged'],
+      [...many('closed'), 'denies', 'unchanged'],
+    ],
+  )
+  assert.ok(acked[0]!.afterMs < 2 * SEARCH_MS)
+  assert.ok(probes < 600, `${probes} probes`)
+  assert.equal(stream.refusals.length, 100)
+})
