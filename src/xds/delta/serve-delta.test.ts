@@ -16,9 +16,10 @@ import { serveDelta } from './serve-delta.ts'
 
 test('an Envoy is sent elsewhere when the server began to stop while the answers were loaded', {
   timeout: 10_000,
-}, async () => {
+}, async (context) => {
   const datacenters = await federation(['dc1'], { clock })
   const { proxies: rulesets } = rulesetsOf(datacenters.of('dc1'))
+  context.after(() => datacenters.close())
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
   const node = new BinaryWriter().tag(1, WireType.LengthDelimited).string('web-sidecar-proxy').finish()
   const messages = new PassThrough({ objectMode: true })
