@@ -55,12 +55,12 @@ for (const [name, binary] of [
   test(`only the parts at fault are closed, from the start and later: the ${name} Envoy`, async (context) => {
     const [port = 0] = await freePorts(1)
     const fed = await FedStream.load()
-    const tell = (virtual_hosts: Hosts, chains: readonly FilterChain[]) => {
+    const tell = (virtual_hosts: Hosts, chains: readonly FilterChain[], fields: RouteConfiguration = {}) => {
       const listener = {
         ...{ name: 'shared', address: addressOf({ Address: '0.0.0.0', Port: port }), filter_chains: chains },
         default_filter_chain: { filters: [httpManager({ statPrefix: 'rest', protocol: 'http', routes: 'shared' })] },
       }
-      fed.feed([listener], [{ name: 'shared', virtual_hosts, validate_clusters: true }])
+      fed.feed([listener], [{ name: 'shared', virtual_hosts, validate_clusters: true, ...fields }])
     }
     const server = createServer((socket) =>
       serveGrpc(socket, (call) => fed.serve(call), {
@@ -125,6 +125,17 @@ for (const [name, binary] of [
     await eventually('the probe is gone', async () =>
       assert.doesNotMatch(String((await envoy.admin.request('GET', '/listeners')).body), /probe/),
     )
+
+    const enforcing = (fields: RouteConfiguration) => {
+      const rbac = { '@type': 'type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBACPerRoute' }
+      const host = { name: 'all', domains: ['*'], routes: [route('/', 200)], typed_per_filter_config: { rbac } }
+      tell([host], [], fields)
+    }
+    enforcing(SETS_HOST)
+    await eventually('outdated intentions are gone', async () => assert.equal(await status('/shop'), 503))
+    assert.match(fed.stream.refusals[0]?.reason ?? '', /the route table/)
+    enforcing({})
+    await eventually('the table is fixed', async () => assert.equal(await status('/shop'), 200))
     await envoy.program.stop()
   })
 }

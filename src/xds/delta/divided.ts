@@ -114,12 +114,12 @@ function dividedRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfigurati
       const { match = {} } = route
       const wider = widenedRoutes(match)
       for (const each of wider) widened.add(each)
-      const closedRoutes = [{ match, ...UNAVAILABLE }, ...wider]
+      const closedForms = [{ match, ...UNAVAILABLE }, ...wider]
       parts.push({
         label: `route ${JSON.stringify(match)} of ${label}`,
         parent: at,
         value: route,
-        closed: closedRoutes,
+        closed: closedForms,
       })
     }
     return { at, end: parts.length }
@@ -142,6 +142,9 @@ const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualH
   domains,
   routes: [{ match: { prefix: '/' }, ...UNAVAILABLE }],
 })
+
+/** A route table that responds to every request with 503. */
+export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
 
 /** A closed route for the literal part of a match's path. There is none where that is every path: it would identify no service. */
 function widenedRoutes(match: RouteMatch): Route[] {

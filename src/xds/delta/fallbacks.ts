@@ -3,10 +3,10 @@
  *
  * 1. its substitute, which has no access logs and optional extensions;
  * 2. for a listener or route table, a version with only the parts at fault closed (isolation.ts);
- * 3. nothing: Envoy keeps its last good version. A listener that fails closed is removed.
+ * 3. nothing: Envoy keeps its last good version. A listener that fails closed is removed, and a route table with intentions is closed.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { divided, isDivisible } from './divided.ts'
+import { closedRoutes, divided, isDivisible } from './divided.ts'
 import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, Refusal, Treatment } from './exchange.ts'
 import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
 import type { Subscription } from './subscription.ts'
@@ -90,16 +90,20 @@ export class Fallbacks {
     if (isolation.isSearching) return wanted.enforces ? this.#interim(isolated, subscription) : undefined
     const { candidate } = isolation
     isolated.version = candidate?.version
-    if (!candidate || !subscription.isRejected(candidate)) return candidate
-    isolation.search()
-    return undefined
+    if (candidate && !subscription.isRejected(candidate)) return candidate
+    if (candidate) isolation.search()
+    if (kind !== 'routes' || !wanted.enforces || isolation.isSearching) return undefined
+    // Envoy ignores the removal of a route table, and the intentions in its last version override those of the listener.
+    const closed = this.#desired?.codec?.encodeOne(kind, closedRoutes(name))
+    return closed && !subscription.isRejected(closed) ? closed : undefined
   }
 
   /** Replaces a version with outdated intentions when the search is overdue. */
   #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
-    const { name, isolation, searchingSinceMs = Infinity } = isolated
-    if (this.#nowMs < searchingSinceMs + SEARCH_MS || !subscription.accepted.has(name)) return undefined
+    const { isolation, searchingSinceMs = Infinity } = isolated
+    if (this.#nowMs < searchingSinceMs + SEARCH_MS) return undefined
     const { interim } = isolation
+    if (!interim) return undefined
     isolated.version = interim.version
     return subscription.isRejected(interim) ? undefined : interim
   }

@@ -15,14 +15,15 @@ import { FAILING_CLOSED } from './treatment.ts'
 const ROUND_TRIP_MS = 20
 const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVersions: {} } as const
 
-test('many faults are found with few probes, and outdated intentions do not stay until then', async () => {
+/** @param initialVersions - the listeners that Envoy has from an earlier stream */
+async function slowEnvoy(initialVersions: Record<string, string> = {}) {
   const encoder = await ResourceEncoder.load()
   const stream = new DeltaStream()
-  stream.request({ ...REQUEST, responseNonce: '', refusal: undefined })
+  stream.request({ ...REQUEST, initialVersions, responseNonce: '', refusal: undefined })
   let nowMs = 0
   let probes = 0
   /** Sends a listener with these chains. @returns each version that Envoy has ACKed, and when */
-  const tell = (names: readonly string[]) => {
+  const tell = (names: readonly string[], rejectedInProbes = 'bad') => {
     const listener: Listener = {
       ...{ name: 'gateway', address: addressOf({ Address: '127.0.0.1', Port: 1 }), traffic_direction: 'INBOUND' },
       filter_chains: names.map((name, at) => ({
@@ -40,7 +41,8 @@ test('many faults are found with few probes, and outdated intentions do not stay
       const chains = (decoded.filter_chains ?? []).map(
         ({ filters }) => filters?.[0]?.typed_config?.['stat_prefix'] ?? 'closed',
       )
-      const refusal = chains.includes('bad') ? 'bad' : undefined
+      const isRejected = chains.includes('bad') || (resource?.name === PROBE && chains.includes(rejectedInProbes))
+      const refusal = isRejected ? 'bad' : undefined
       if (resource?.name === PROBE) probes++
       else if (resource && !refusal) acked.push({ afterMs: nowMs - startMs, chains })
       nowMs += ROUND_TRIP_MS
@@ -48,7 +50,13 @@ test('many faults are found with few probes, and outdated intentions do not stay
     }
     return acked
   }
-  const many = (name: string): string[] => Array(100).fill(name)
+  return { stream, tell, probes: () => probes }
+}
+
+const many = (name: string): string[] => Array(100).fill(name)
+
+test('many faults are found with few probes, and outdated intentions do not stay until then', async () => {
+  const { stream, tell, probes } = await slowEnvoy()
   tell([...many('good'), 'allows', 'unchanged'])
   const acked = tell([...many('bad'), 'denies', 'unchanged'])
   assert.deepEqual(
@@ -59,6 +67,23 @@ test('many faults are found with few probes, and outdated intentions do not stay
     ],
   )
   assert.ok(acked[0]!.afterMs < 2 * SEARCH_MS)
-  assert.ok(probes < 600, `${probes} probes`)
+  assert.ok(probes() < 600, `${probes()} probes`)
   assert.equal(stream.refusals.length, 100)
+})
+
+test('the search after a reconnect closes no healthy chain', async () => {
+  const { tell } = await slowEnvoy({ gateway: 'earlier' })
+  assert.deepEqual(
+    tell([...many('bad'), 'healthy']).map(({ chains }) => chains.at(-1)),
+    ['healthy'],
+  )
+})
+
+test("an unchanged chain stays open though another chain's file is gone", async () => {
+  const { tell } = await slowEnvoy()
+  tell([...many('good'), 'file', 'unchanged'])
+  assert.deepEqual(
+    tell([...many('bad'), 'file', 'unchanged'], 'file').map(({ chains }) => chains.at(-1)),
+    ['unchanged', 'unchanged'],
+  )
 })

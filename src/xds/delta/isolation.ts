@@ -137,13 +137,19 @@ export class Isolation {
     return this.#candidate.resource
   }
 
-  /** For a search that takes long: the resource with all parts closed that are not known to be valid. One for each wanted version. */
-  get interim(): EncodedResource {
-    const { wanted } = this.#versions
+  /**
+   * For a search that takes long: the resource with those parts closed that have changed and are not known to be valid. One for each
+   * wanted version. There is none while Envoy's version is from an earlier stream: every part would count as changed.
+   */
+  get interim(): EncodedResource | undefined {
+    const { wanted, accepted } = this.#versions
+    const chosen = this.#chosen()
+    if (!accepted || !chosen[0]) return undefined
     if (this.#interim?.wanted !== wanted) {
       const { parts, assemble } = this.#analysis
-      const choice = this.#chosen().map((form, at) => {
-        if (!form || at === 0 || this.#valid.has(form.id) || !isOpen(parts[at]!, form.value)) return form?.value
+      const kept = new Set([...this.#valid, ...this.#analysisOf(accepted).ids])
+      const choice = chosen.map((form, at) => {
+        if (!form || at === 0 || kept.has(form.id) || !isOpen(parts[at]!, form.value)) return form?.value
         return parts[at]!.closed[0]
       })
       this.#interim = { wanted, resource: this.#codec.encodeOne(this.#kind, assemble(choice)) }
