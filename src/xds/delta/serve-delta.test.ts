@@ -1,16 +1,19 @@
 /**
- * A stream at its beginning.
+ * A delta xDS stream at its start, and across a reconnect.
  */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { systemClock as clock, Metrics, silentLogger } from '#base'
+import { entryFromValue, storedEntry } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
+import { StoredRoots } from '#state'
 import { federation } from '../../endpoints/datacenters-fixture.ts'
-import { rulesetsOf } from '../../rulesets/rulesets-fixture.ts'
+import { registerSidecar, rulesetsOf } from '../../rulesets/rulesets-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { DELTA_PATH } from '../on-demand.ts'
+import { OPEN_CONNECTIONS } from '../resources/open-connections.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDelta } from './serve-delta.ts'
 
@@ -32,4 +35,73 @@ test('an Envoy is sent elsewhere when the server began to stop while the answers
   const answers = serveDelta({ rulesets, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }, call)
   await assert.rejects(answers.next(), stops)
   assert.equal(proxies.count, 0)
+})
+
+/** The length-delimited fields of a protobuf message with one number. */
+function fieldsOf(message: Uint8Array, wanted: number): Buffer[] {
+  const reader = new BinaryReader(message)
+  const found: Buffer[] = []
+  while (reader.pos < reader.len) {
+    const [number, type] = reader.tag()
+    if (number === wanted) found.push(Buffer.from(reader.bytes()))
+    else reader.skip(type)
+  }
+  return found
+}
+
+const message = (...fields: readonly (readonly [number, string | Uint8Array])[]): Buffer => {
+  const writer = new BinaryWriter()
+  for (const [number, value] of fields) writer.tag(number, WireType.LengthDelimited).bytes(Buffer.from(value))
+  return Buffer.from(writer.finish())
+}
+
+test('denied connections are closed though the stream broke between the new intentions and the closing', {
+  timeout: 20_000,
+}, async (context) => {
+  const datacenters = await federation(['dc1'], { clock })
+  const dc1 = datacenters.of('dc1')
+  const { proxies: rulesets } = rulesetsOf(dc1, clock, true)
+  const stop = new AbortController()
+  context.after(() => {
+    stop.abort()
+    rulesets.close()
+    return datacenters.close()
+  })
+  await registerSidecar(dc1, 'web')
+  await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
+  const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
+  const type = [2, 'type.googleapis.com/envoy.config.route.v3.RouteConfiguration'] as const
+
+  /** Subscribes to the route table that closes connections, and ACKs each version that the caller goes past. */
+  async function* tables(initialVersion?: Buffer) {
+    const messages = new PassThrough({ objectMode: true })
+    const initial = initialVersion ? [[5, message([1, OPEN_CONNECTIONS], [2, initialVersion])] as const] : []
+    messages.write(message([1, message([1, 'web-sidecar-proxy'])], type, [3, OPEN_CONNECTIONS], ...initial))
+    const call: GrpcCall = {
+      ...{ path: DELTA_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
+      ...{ signal: stop.signal, remote: { address: '127.0.0.1', port: 1 } },
+    }
+    const dependencies = { rulesets, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }
+    for await (const response of serveDelta(dependencies, call)) {
+      for (const resource of fieldsOf(response, 2)) {
+        yield { version: fieldsOf(resource, 1)[0], closes: resource.includes('/web') }
+      }
+      messages.write(message(type, [6, fieldsOf(response, 5)[0] ?? '']))
+    }
+  }
+
+  const first = tables()
+  await first.next()
+  const deny = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'guest', Action: 'deny' }] }
+  await dc1.state.write((tx) => tx.putConfigEntry(storedEntry(entryFromValue(deny))))
+  const { value: last } = await first.next()
+  assert.equal(last?.closes, false)
+  await first.return()
+
+  let isClosed = false
+  for await (const { closes } of tables(last?.version)) {
+    isClosed = closes
+    if (closes) break
+  }
+  assert.ok(isClosed)
 })

@@ -253,7 +253,7 @@ class Serving {
     if (!this.#hasSubstitutes && this.#stream.hasRefusals) this.#tellAgain?.()
     if (kind === 'routes') {
       this.#toldBefore ??= request.initialVersions[OPEN_CONNECTIONS]
-      this.#endMissed()
+      if (this.#endMissed()) this.#tellAgain?.()
     }
     this.#changed.resolve()
   }
@@ -319,17 +319,20 @@ class Serving {
     return { told: { ...this.#told, endpoints: encoded }, problems: this.#problems }
   }
 
-  /** Another server may have let in callers that may not connect now: which ones is not known here. */
-  #endMissed(): void {
+  /** Another server may have let in callers that may not connect now: which ones is not known here. @returns whether it may have */
+  #endMissed(): boolean {
     const now = this.#told?.routes.get(OPEN_CONNECTIONS)?.version
-    if (now === undefined || this.#toldBefore === undefined || !this.#endpoints) return
-    if (now !== this.#toldBefore) this.#ended.add(endableServices(this.#endpoints.ruleset))
+    if (now === undefined || this.#toldBefore === undefined || !this.#endpoints) return false
+    const isMissed = now !== this.#toldBefore
+    if (isMissed) this.#ended.add(endableServices(this.#endpoints.ruleset))
     this.#toldBefore = undefined
+    return isMissed
   }
 
   #withEnded(told: EncodedResources, ruleset: ProxyRuleset, encoder: ResourceEncoder): EncodedResources {
-    if (this.#ended.now.size === 0 || !told.routes.has(OPEN_CONNECTIONS)) return told
-    const ended = encoder.encodeKind('routes', [openConnections(ruleset, this.#ended.now)], undefined, () => undefined)
+    if (this.#ended.isOver || !told.routes.has(OPEN_CONNECTIONS)) return told
+    const table = openConnections(ruleset, this.#ended.now, true)
+    const ended = encoder.encodeKind('routes', [table], undefined, () => undefined)
     return { ...told, routes: new Map([...told.routes, ...ended]) }
   }
 

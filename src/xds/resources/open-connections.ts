@@ -193,8 +193,13 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
  * Envoy that comes from another server has missed a change. It must not differ for any other reason: all connections would end.
  *
  * @param ended - the services whose connections end
+ * @param isUnfinished - marks the table until all denied connections are closed, so that another server finishes the job if this one stops
  */
-export function openConnections(ruleset: ProxyRuleset, ended: Iterable<string> = []): RouteConfiguration {
+export function openConnections(
+  ruleset: ProxyRuleset,
+  ended: Iterable<string> = [],
+  isUnfinished = false,
+): RouteConfiguration {
   const rules = (isGuard(ruleset) ? judgedOnce(ruleset) : []).map(({ service, said: { DefaultAllow, Rules } }) => [
     ...[service, DefaultAllow],
     Rules.map(({ Source, SourceDatacenter, Precedence, Action }) => [Source, SourceDatacenter, Precedence, Action]),
@@ -207,7 +212,7 @@ export function openConnections(ruleset: ProxyRuleset, ended: Iterable<string> =
         domains: ['*'],
         routes: [
           ...[...ended].map((service) => ({ match: { path: pathOf(service) }, direct_response: { status: 503 } })),
-          { match: { prefix: '/' }, direct_response: { status: 200 } },
+          { ...(isUnfinished ? { name: 'revoking' } : {}), match: { prefix: '/' }, direct_response: { status: 200 } },
         ],
       },
     ],
