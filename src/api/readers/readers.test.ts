@@ -22,7 +22,9 @@ const serve = serversWithReaders()
 
 test('what one connection has written every other one reads, whichever threads have them', async () => {
   const { port, readers } = await serve(2)
-  const connections = await Promise.all(Array.from({ length: 12 }, () => open(port)))
+  const connections = await Promise.all(Array.from({ length: 4 }, () => open(port)))
+  // The kernel chooses the thread of a connection, and may leave the workers with few.
+  while (connections.length < 12) connections.push(await openAtReader(port, readers, get('/v1/catalog/nodes')))
   const random = seededRandom(1)
   for (let version = 0; version < 60; version++) {
     const writer = connections[random.int(connections.length)]
