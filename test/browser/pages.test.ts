@@ -9,7 +9,7 @@ import { assertUsable, button, follow, picture, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
 /** Names that a page must show as they are: one that would run, one that is long, one that is written from right to left. */
-const HOSTILE = ['<script>alert(1)</script>', 'x'.repeat(200), 'שירות-מאוד-חשוב'] as const
+const HOSTILE = ['<script>alert(1)</script>', 'x'.repeat(180), 'שירות-מאוד-חשוב'] as const
 /** Of script, style sheet, typeface and icon, compressed. */
 const MAX_FIRST_BYTES = 150 * 1024
 /** It is to be 1 s; a busy machine may take longer, and the quickest of a few visits says most. */

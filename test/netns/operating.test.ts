@@ -186,6 +186,11 @@ test('a service calls one of the other datacenter, until an intention denies it'
   await save(dc1, 'web-defaults.json', 'json', '{\n  "Kind": "service-defaults"')
   await follow(dc1, 'hanse config write web-defaults.json')
   await until(dc1, 'curl -sS http://127.0.0.1:19000/config_dump', /x-served-by/)
+  open('http-requests.md')
+  await save(dc1, 'mesh.json', 'json', '{\n  "Kind": "mesh"')
+  await dc1.run('hanse config write mesh.json')
+  await until(dc1, 'hanse config read -kind mesh -name mesh', /"MergeSlashes": true/)
+  await dc1.run('hanse config delete -kind mesh -name mesh')
   await gateway.stop()
   const addresses = '-address 10.1.0.5:8443 -wan-address 198.51.100.1:8443'
   gateways = [await dc1.start(`hanse connect proxy -gateway=mesh -register -expose-servers ${addresses}`), gateways[1]]
