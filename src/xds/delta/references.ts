@@ -3,7 +3,7 @@
  * resources of extensions and escape hatches are covered too.
  */
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
-import { OPEN_CONNECTIONS } from '../resources/open-connections.ts'
+import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
 import type { EncodedResource } from './exchange.ts'
 
 type References = Pick<EncodedResource, 'children' | 'clusters' | 'enforces'>

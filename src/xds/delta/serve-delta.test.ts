@@ -13,7 +13,7 @@ import { federation } from '../../endpoints/datacenters-fixture.ts'
 import { registerSidecar, rulesetsOf } from '../../rulesets/rulesets-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { DELTA_PATH } from '../on-demand.ts'
-import { OPEN_CONNECTIONS } from '../resources/open-connections.ts'
+import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDelta } from './serve-delta.ts'
 

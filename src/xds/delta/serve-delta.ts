@@ -1,8 +1,9 @@
 /**
- * Tells one Envoy its configuration, for as long as it stays: who it is comes with its first request, what it must know from its
- * ruleset, and each change of that is said as far as Envoy is ready for it.
+ * The delta xDS stream handler: serves one Envoy until it disconnects. The first request identifies the proxy; the
+ * handler watches that proxy's config, renders it, and sends the changes as Envoy ACKs earlier ones.
  *
- * What cannot be made for now leaves Envoy with what it has. Only who may not have a ruleset any more is sent away.
+ * If the config cannot be built, Envoy keeps its current resources. The stream is closed only when the token loses
+ * access to the proxy.
  */
 import { aclError } from '#acl'
 import { type Clock, HanseError, type Logger, MadeOnce, messageOf, networkOf, sleep, type Timer } from '#base'
@@ -11,61 +12,46 @@ import { GRPC_STATUS, type GrpcCall, GrpcError, LimitedLog } from '#net'
 import type { NamedProxy, RulesetAnswer, Rulesets } from '#rulesets'
 import type { ConnectedProxies, ProxyPresence } from '../connected-proxies.ts'
 import { newEndpoints, type ToldEndpoints } from '../new-endpoints.ts'
-import {
-  besideEarlier,
-  bothEarlier,
-  type EarlierConnections,
-  earlierConnections,
-  startingToBeRead,
-} from '../resources/earlier-connections.ts'
-import { withRulesInRoutes } from '../resources/kept-connections.ts'
-import type { ProxyResources } from '../resources/kinds.ts'
-import {
-  endableServices,
-  OPEN_CONNECTIONS,
-  openConnections,
-  servicesLosingCallers,
-  withEndableConnections,
-} from '../resources/open-connections.ts'
 import type { EnvoyBuild } from '../resources/render-context.ts'
 import { plainResourcesFor, resourcesFor } from '../resources-for.ts'
+import { Revocation, withRevocation } from '../revocation/revocation.ts'
+import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
-import { EndedConnections } from './ended-connections.ts'
 import type { DeltaResponse, EncodedResources, Refusal, Treatment } from './exchange.ts'
 import { StreamBudgets, StreamMemory } from './memory-budget.ts'
 import { treatmentOf } from './treatment.ts'
 import { type EnvoyNode, type ReadRequest, readNode, readRequest, responseBytes } from './wire.ts'
 
-/** The metadata that carries the proxy's token. */
+/** The gRPC metadata key of the proxy's ACL token. */
 const TOKEN = 'x-consul-token'
-/** How long one question for a ruleset waits: after it, rights are asked for anew. */
+/** Timeout of one blocking query for the proxy config. The token is authorized again after it. */
 const WAIT_MS = 300_000
-/** The pause before a ruleset is asked for again that could not be made. */
+/** Delay before retrying after the proxy config failed to build. */
 const RETRY_MS = 1_000
-/** The pause before rejected resources are sent again. It doubles with each attempt. */
+/** Backoff before resending NACKed resources. It doubles with each attempt. */
 const RESEND_MS = { first: 1_000, longest: 30_000 }
-/** Why a stream ends with which nothing is wrong. */
+/** The abort reason of a stream that closes normally. */
 const OVER = 'over'
-/** More streams than this are sent to other servers. */
+/** Beyond this many streams, Envoys are told to try another server. */
 export const MAX_STREAMS = 5_000
 
-/** What streams are served with. */
+/** The dependencies of the stream handler. */
 export interface DeltaDependencies {
   readonly rulesets: Rulesets
   readonly proxies: ConnectedProxies
-  /** Loaded with the first stream. */
+  /** Loads the encoder lazily, on the first stream. */
   readonly encoder: () => Promise<ResourceEncoder>
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** What all streams of a server share, made with the first. */
+/** State shared by all streams of a server, created with the first stream. */
 const shared = new MadeOnce<{ readonly budgets: StreamBudgets; readonly warnings: LimitedLog }>()
 const sharedOf = ({ proxies, log, clock }: DeltaDependencies) =>
   shared.get([proxies], () => ({ budgets: new StreamBudgets(), warnings: new LimitedLog(log, clock) }))
 
-/** Opens the account of a stream before any of its requests is read. @throws GrpcError */
+/** Starts memory accounting for a stream, before any of its requests is read. @throws GrpcError */
 async function memoryOf(
   dependencies: DeltaDependencies,
   call: GrpcCall,
@@ -82,7 +68,7 @@ async function memoryOf(
   return memory
 }
 
-/** Answers one stream. @throws GrpcError */
+/** Serves one delta xDS stream. @throws GrpcError */
 export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCall): AsyncGenerator<Buffer> {
   if (dependencies.proxies.count >= MAX_STREAMS) {
     throw new GrpcError(GRPC_STATUS.resourceExhausted, 'this server has too many xDS streams open, please try another')
@@ -91,7 +77,7 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
   const end = (reason: unknown) => ended.abort(reason ?? OVER)
   const onGone = () => end(call.signal.reason instanceof GrpcError ? call.signal.reason : OVER)
   call.signal.addEventListener('abort', onGone, { once: true })
-  // The call has waited for this code to be loaded.
+  // The call may have been cancelled while this module was loading.
   if (call.signal.aborted) onGone()
   const requests = call.messages[Symbol.asyncIterator]()
   let serving: Serving | undefined
@@ -104,7 +90,7 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
       void serving.follow(call.metadata(TOKEN), signal).catch(end)
       void serving.listen(requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => serving?.wake(), { once: true })
-      // `yield*` of another generator would keep the last answer until there is another.
+      // `yield*` on another generator would retain the last response until the next one.
       while (!signal.aborted) for (const response of await serving.next(signal)) yield responseBytes(response)
     }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
@@ -119,8 +105,8 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
 }
 
 /**
- * Takes the first request, which says who asks. No function that goes on for as long as the stream may have a request in a variable:
- * one takes some 50 KB, and would stay.
+ * Reads the first request, which identifies the proxy. It is a separate function so that no long-lived frame retains
+ * the request, which takes about 50 KB.
  */
 async function opened(
   dependencies: DeltaDependencies,
@@ -131,7 +117,7 @@ async function opened(
   const first = await firstRequest(requests, signal)
   if (!first) return undefined
   const node = readable(() => readNode(first.node ?? new Uint8Array()))
-  if (node.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first request names no node')
+  if (node.id === '') throw new GrpcError(GRPC_STATUS.invalidArgument, 'the first xDS request has no node ID')
   const serving = new Serving(dependencies, node, memory)
   try {
     serving.take(first)
@@ -142,7 +128,7 @@ async function opened(
   return serving
 }
 
-/** Undefined where the stream ends before the request is complete. */
+/** @returns undefined if the stream closes before the first request is complete */
 function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Promise<ReadRequest | undefined> {
   const { promise, resolve, reject } = Promise.withResolvers<ReadRequest | undefined>()
   const onEnd = () => resolve(undefined)
@@ -152,7 +138,7 @@ function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Pro
   return promise.finally(() => signal.removeEventListener('abort', onEnd))
 }
 
-/** A proxy that is registered elsewhere than at this server names its node. */
+/** A proxy that is not registered with this server's agent sends its catalog node name. */
 const nameOf = ({ id, nodeName: node }: EnvoyNode): NamedProxy => (node === '' ? { id } : { id, node })
 
 async function nextRequest(requests: AsyncIterator<Buffer>): Promise<ReadRequest | undefined> {
@@ -164,7 +150,7 @@ function readable<T>(read: () => T): T {
   try {
     return read()
   } catch (error) {
-    throw new GrpcError(GRPC_STATUS.invalidArgument, `the request cannot be read: ${messageOf(error)}`, error)
+    throw new GrpcError(GRPC_STATUS.invalidArgument, `failed to decode the xDS request: ${messageOf(error)}`, error)
   }
 }
 
@@ -173,17 +159,13 @@ function statusOf(error: unknown) {
   return error instanceof HanseError && error.status === 403 ? GRPC_STATUS.permissionDenied : GRPC_STATUS.internal
 }
 
-/** Has intentions hold for callers that are there already. */
-const withIntentionsKept = (ruleset: ProxyRuleset, resources: ProxyResources): ProxyResources =>
-  withEndableConnections(ruleset, withRulesInRoutes(resources))
-
-/** What a ruleset means for one Envoy, and what of it cannot be told. */
+/** The encoded resources for one Envoy, and the resources that failed to render. */
 interface Meant {
   readonly told: EncodedResources
   readonly problems: readonly Refusal[]
 }
 
-/** One stream under way: requests and rulesets come when they like, and what may be said is said one after the other. */
+/** One open stream. Requests and config updates arrive concurrently; next() returns the responses in order. */
 class Serving {
   readonly #dependencies: DeltaDependencies
   readonly #name: NamedProxy
@@ -191,25 +173,21 @@ class Serving {
   readonly #presence: ProxyPresence
   readonly #memory: StreamMemory
   readonly #stream = new DeltaStream()
-  /** What of its configuration cannot be told. */
+  /** Resources that failed to render or encode. */
   #problems: readonly Refusal[] = []
   #endpoints: ToldEndpoints | undefined
   #told: EncodedResources | undefined
-  readonly #ended = new EndedConnections()
-  #endsNext: Timer | undefined
-  /** Ends the stream's wait for clusters or endpoints. */
+  readonly #revocation = new Revocation()
+  #revocationTimer: Timer | undefined
+  /** Fires when the stream should stop waiting for clusters or endpoints to warm. */
   #waitEnds: Timer | undefined
   #resend: Timer | undefined
   #resendMs = RESEND_MS.first
-  /** Connections that end since their service's requests are looked at now. */
-  #earlier: EarlierConnections | undefined
-  /** The version of what another server has told this Envoy of open connections; undefined once that is compared. */
-  #toldBefore: string | undefined
-  /** Tells the same ruleset again, with what takes the place of what Envoy refuses. */
+  /** Renders the current proxy config again, for example with fallbacks for NACKed resources. */
   #tellAgain: (() => void) | undefined
   #hasSubstitutes = false
   #changed = Promise.withResolvers<void>()
-  /** Whether nothing more may be said before something changes. */
+  /** Whether next() must wait for a change before it can send anything. */
   #waits = false
 
   constructor(dependencies: DeltaDependencies, node: EnvoyNode, memory: StreamMemory) {
@@ -221,29 +199,29 @@ class Serving {
     this.#presence = dependencies.proxies.add(proxy, () => [...this.#problems, ...this.#stream.refusals])
   }
 
-  /** Has next() look again. */
+  /** Makes next() re-evaluate what can be sent. */
   wake(): void {
     this.#changed.resolve()
   }
 
   end(): void {
     this.#presence.end()
-    for (const timer of [this.#endsNext, this.#waitEnds, this.#resend]) timer?.cancel()
+    for (const timer of [this.#revocationTimer, this.#waitEnds, this.#resend]) timer?.cancel()
   }
 
-  /** @throws GrpcError where the stream takes too much memory */
+  /** @throws GrpcError if the stream exceeds its memory budget */
   take({ kind, typeUrl, ...request }: ReadRequest): void {
     const { log } = this.#dependencies
     const refusal = kind && this.#stream.request({ kind, ...request })
     const identityBytes = this.#name.id.length + (this.#name.node?.length ?? 0)
-    this.#memory.keeps(identityBytes + this.#stream.clientBytes + (this.#toldBefore?.length ?? 0))
+    this.#memory.keeps(identityBytes + this.#stream.clientBytes + this.#revocation.clientBytes)
     if (!kind) {
-      log.debug('Envoy asks for what is not served', { proxy: this.#name.id, type: typeUrl })
+      log.debug('Envoy requested an unsupported xDS resource type', { proxy: this.#name.id, type: typeUrl })
       return
     }
     if (refusal) {
       this.#warn(refusal)
-      // A new fault does not inherit the long pauses of an old one.
+      // A new NACK does not inherit the backoff of an old one.
       if (this.#resendMs > RESEND_MS.first) {
         this.#resend?.cancel()
         this.#resend = undefined
@@ -252,8 +230,8 @@ class Serving {
     }
     if (!this.#hasSubstitutes && this.#stream.hasRefusals) this.#tellAgain?.()
     if (kind === 'routes') {
-      this.#toldBefore ??= request.initialVersions[OPEN_CONNECTIONS]
-      if (this.#endMissed()) this.#tellAgain?.()
+      this.#revocation.resumeFrom(request.initialVersions[OPEN_CONNECTIONS])
+      if (this.#catchUp()) this.#tellAgain?.()
     }
     this.#changed.resolve()
   }
@@ -262,7 +240,7 @@ class Serving {
     this.#presence.refused()
     const facts = { proxy: this.#name.id, kind, names: names.join(', '), reason }
     const subject = `${facts.proxy} ${kind} ${facts.names} ${reason}`
-    sharedOf(this.#dependencies).warnings.warn(subject, 'Envoy does not take its configuration', facts)
+    sharedOf(this.#dependencies).warnings.warn(subject, 'Envoy rejected an xDS update (NACK)', facts)
   }
 
   #tell(ruleset: ProxyRuleset, encoder: ResourceEncoder): void {
@@ -270,13 +248,13 @@ class Serving {
     const treatment = treatmentOf(ruleset)
     const { told, problems } = this.#withNewEndpoints(ruleset, encoder) ?? this.#whole(ruleset, encoder, treatment)
     const onProblem = () => undefined
-    const plain = () => withIntentionsKept(ruleset, plainResourcesFor(ruleset, { ...context, onProblem }))
+    const plain = () => withRevocation(ruleset, plainResourcesFor(ruleset, { ...context, onProblem }))
     const substitutes = this.#stream.hasRefusals ? encoder.encode(plain(), undefined, onProblem) : undefined
     this.#hasSubstitutes = substitutes !== undefined
     this.#memory.granted(Object.values(told).reduce((sum, { size }) => sum + size, 0))
     this.#told = told
-    this.#endMissed()
-    this.#stream.update(this.#withEnded(told, ruleset, encoder), substitutes, treatment, encoder)
+    this.#catchUp()
+    this.#stream.update(this.#withRevocationRoutes(told, ruleset, encoder), substitutes, treatment, encoder)
     const known = new Set(this.#problems.map((problem) => JSON.stringify(problem)))
     this.#problems = problems
     for (const problem of problems) if (!known.has(JSON.stringify(problem))) this.#warn(problem)
@@ -286,27 +264,16 @@ class Serving {
     const problems: Refusal[] = []
     const onProblem = (problem: Refusal) => void problems.push(problem)
     const context = { envoy: this.#envoy, messages: encoder.messages, onProblem }
-    const made = withIntentionsKept(ruleset, resourcesFor(ruleset, context))
-    if (this.#endpoints) this.#endEarlier(this.#endpoints.ruleset, ruleset, encoder)
-    const resources = this.#earlier ? besideEarlier(ruleset, made, this.#earlier) : made
+    const rendered = resourcesFor(ruleset, context)
+    const previous = this.#endpoints?.ruleset
+    const quiet = { ...context, onProblem: () => undefined }
+    if (previous) this.#revocation.configChanged(previous, ruleset, () => resourcesFor(previous, quiet))
+    const resources = this.#revocation.apply(ruleset, rendered)
     this.#endpoints = { ruleset, endpoints: resources.endpoints }
     return { told: encoder.encode(resources, this.#told, onProblem, treatment), problems }
   }
 
-  /** Ends the connections that a new ruleset leaves no right to go on as they are. */
-  #endEarlier(before: ProxyRuleset, ruleset: ProxyRuleset, { messages }: ResourceEncoder): void {
-    this.#ended.add(servicesLosingCallers(before, ruleset))
-    const services = startingToBeRead(before, ruleset)
-    if (services.size === 0) return
-    const context = { envoy: this.#envoy, messages, onProblem: () => undefined }
-    const earlier = earlierConnections(services, withIntentionsKept(before, resourcesFor(before, context)))
-    if (!earlier) return
-    // Those of another service may not have ended yet, and never would without their clusters.
-    this.#earlier = this.#earlier ? bothEarlier(this.#earlier, earlier) : earlier
-    this.#ended.add(earlier.services)
-  }
-
-  /** What was told before, with other endpoints; undefined where more has changed. */
+  /** Fast path for an update that changes only endpoints. @returns undefined if anything else has changed */
   #withNewEndpoints(ruleset: ProxyRuleset, encoder: ResourceEncoder): Meant | undefined {
     const endpoints = this.#endpoints && newEndpoints(ruleset, this.#endpoints)
     if (!endpoints || !this.#told) return undefined
@@ -319,36 +286,29 @@ class Serving {
     return { told: { ...this.#told, endpoints: encoded }, problems: this.#problems }
   }
 
-  /** Another server may have let in callers that may not connect now: which ones is not known here. @returns whether it may have */
-  #endMissed(): boolean {
-    const now = this.#told?.routes.get(OPEN_CONNECTIONS)?.version
-    if (now === undefined || this.#toldBefore === undefined || !this.#endpoints) return false
-    const isMissed = now !== this.#toldBefore
-    if (isMissed) this.#ended.add(endableServices(this.#endpoints.ruleset))
-    this.#toldBefore = undefined
-    return isMissed
+  /** @returns whether Envoy missed a change of intentions while it was disconnected */
+  #catchUp(): boolean {
+    const version = this.#told?.routes.get(OPEN_CONNECTIONS)?.version
+    return this.#endpoints !== undefined && this.#revocation.catchUp(this.#endpoints.ruleset, version)
   }
 
-  #withEnded(told: EncodedResources, ruleset: ProxyRuleset, encoder: ResourceEncoder): EncodedResources {
-    if (this.#ended.isOver || !told.routes.has(OPEN_CONNECTIONS)) return told
-    const table = openConnections(ruleset, this.#ended.now, true)
-    const ended = encoder.encodeKind('routes', [table], undefined, () => undefined)
-    return { ...told, routes: new Map([...told.routes, ...ended]) }
+  #withRevocationRoutes(told: EncodedResources, ruleset: ProxyRuleset, encoder: ResourceEncoder): EncodedResources {
+    const table = told.routes.has(OPEN_CONNECTIONS) && this.#revocation.activeRoutes(ruleset)
+    if (!table) return told
+    const encoded = encoder.encodeKind('routes', [table], undefined, () => undefined)
+    return { ...told, routes: new Map([...told.routes, ...encoded]) }
   }
 
-  /** Says which connections end now. @returns whether that is others than before */
-  #endConnections(): boolean {
+  /** @returns whether the desired resources have changed */
+  #stepRevocation(): boolean {
     const { clock } = this.#dependencies
-    const before = this.#ended.now
     const nowMs = clock.nowMs()
-    const nextMs = this.#ended.step(nowMs, this.#stream.hasTaken('routes', OPEN_CONNECTIONS))
-    this.#endsNext?.cancel()
-    this.#endsNext = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.#changed.resolve())
-    if (this.#earlier && this.#ended.isOver) {
-      this.#earlier = undefined
-      // All is made anew, without what they needed.
-      this.#endpoints = undefined
-    } else if (this.#ended.now === before) return false
+    const { changed, nextMs } = this.#revocation.step(nowMs, this.#stream.hasTaken('routes', OPEN_CONNECTIONS))
+    this.#revocationTimer?.cancel()
+    this.#revocationTimer = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.wake())
+    if (changed === 'nothing') return false
+    // Disables the endpoints-only fast path for the next update.
+    if (changed === 'all') this.#endpoints = undefined
     this.#tellAgain?.()
     return true
   }
@@ -364,7 +324,7 @@ class Serving {
     return request !== undefined
   }
 
-  /** Follows the ruleset. @throws when the proxy may not have it */
+  /** Watches the proxy config until the stream closes. @throws if the token is denied access to the proxy */
   async follow(token: string, signal: AbortSignal): Promise<void> {
     const { rulesets, clock } = this.#dependencies
     const encoder = await this.#dependencies.encoder()
@@ -384,14 +344,18 @@ class Serving {
         if (meshError.is(error, 'UNKNOWN_PROXY')) await rulesets.registered(this.#name, signal)
         else {
           const facts = { proxy: this.#name.id, error: messageOf(error) }
-          sharedOf(this.#dependencies).warnings.warn(facts.proxy, 'cannot tell Envoy its configuration', facts)
+          sharedOf(this.#dependencies).warnings.warn(
+            facts.proxy,
+            'failed to build the xDS configuration for Envoy',
+            facts,
+          )
           await sleep(clock, RETRY_MS, signal).catch(() => undefined)
         }
       }
     }
   }
 
-  /** What may be said after all that was said before; there may be nothing after a change. */
+  /** Returns the next responses to send; there may be none after a change. */
   async next(signal: AbortSignal): Promise<readonly DeltaResponse[]> {
     if (this.#waits) {
       await this.#changed.promise
@@ -406,11 +370,11 @@ class Serving {
     this.#waitEnds = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
-    this.#waits = responses.length > 0 || !this.#endConnections()
+    this.#waits = responses.length > 0 || !this.#stepRevocation()
     return responses
   }
 
-  /** Rejected resources have a timer of their own, which no change of the ruleset postpones. */
+  /** NACKed resources have their own retry timer, which config updates do not postpone. */
   #scheduleResend(): void {
     if (this.#resend || !this.#stream.hasRefusals) return
     this.#resend = this.#dependencies.clock.after(this.#resendMs, () => {

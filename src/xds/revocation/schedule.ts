@@ -1,43 +1,43 @@
 /**
- * When an Envoy is told to end the open connections of services whose callers have lost their right: as soon as it has taken the new rules,
- * by which callers that come back are judged. Pure: time comes in as an argument.
+ * Schedules when Envoy closes the TCP connections of services that have denied a caller: as soon as it has ACKed the
+ * new intentions, which then apply to callers that reconnect. Pure: time is an argument.
  *
- * It ends them when it hears of it, not while: so between two such times there has to be a pause.
+ * Envoy closes connections only on the transition from healthy to unhealthy, so two rounds need a pause between them.
  */
 
-/** Several health checks of Envoy (resources/open-connections.ts), so that one that is late hears of it too. */
+/** How long the health check fails: several intervals (tcp-close.ts), so that a late check still sees it. */
 const END_MS = 3_000
-/** The same where others wait. */
+/** The shorter duration used when another round is waiting. */
 const SHORT_MS = 1_000
 const PAUSE_MS = 1_000
 
-/** The services whose connections end, now or next. */
+/** The services whose connections are being closed, and those that wait for the next round. */
 export class EndedConnections {
   readonly #waiting = new Set<string>()
   #now: ReadonlySet<string> = new Set()
-  /** When that changed last; undefined until Envoy has rules, and can hear of it. */
+  /** When the current round or pause began; undefined until Envoy has ACKed its first intentions. */
   #sinceMs: number | undefined
 
-  /** Ends the connections of services as soon as that may be. */
+  /** Queues services for the next round. */
   add(services: Iterable<string>): void {
     for (const service of services) this.#waiting.add(service)
   }
 
-  /** The services whose connections end now: another object whenever that changes. */
+  /** The services of the current round. The set is replaced, never mutated. */
   get now(): ReadonlySet<string> {
     return this.#now
   }
 
-  /** Whether no connections end, now or next. */
+  /** Whether no round is running or waiting. */
   get isOver(): boolean {
     return this.#now.size === 0 && this.#waiting.size === 0
   }
 
   /**
-   * Goes on as far as it may.
+   * Advances the schedule.
    *
-   * @param hasRules - whether Envoy has taken all that it was told
-   * @returns when it can go on; undefined where that is not a matter of time
+   * @param hasRules - whether Envoy has ACKed the current intentions
+   * @returns when to step again; undefined if the next step does not depend on time
    */
   step(nowMs: number, hasRules: boolean): number | undefined {
     if (this.#sinceMs === undefined) {

@@ -1,21 +1,22 @@
 /**
- * Intentions for connections that callers keep.
+ * Revocation for HTTP keep-alive connections: repeats each listener's RBAC policy in its route table.
  *
- * When a listener changes, Envoy goes on to judge requests of older connections by the older rules: each connection lets one more
- * request in, up to ten minutes later. New routes hold for all connections at once, so they say the rules of their listener again.
+ * After a listener update, Envoy evaluates requests on older connections with the old filters: each connection admits
+ * one more request, up to ten minutes later. An RDS update applies to all connections at once, so a per-route RBAC
+ * override takes effect immediately.
  */
 import { type AnyMessage, type Message, typed, typeUrlOf } from '../messages.ts'
-import type { Filter, ProxyResources, RouteConfiguration } from './kinds.ts'
-import { type Manager, managerOf, withChains } from './listener-settings.ts'
-import { REQUEST_READER } from './request-reader.ts'
-import { ADS } from './values.ts'
+import type { Filter, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { type Manager, managerOf, withChains } from '../resources/listener-settings.ts'
+import { REQUEST_READER } from '../resources/request-reader.ts'
+import { ADS } from '../resources/values.ts'
 
 const RULES = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 
-/** The same resources, with routes of their own kind where requests are judged. */
+/** Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables. */
 export function withRulesInRoutes(resources: ProxyResources): ProxyResources {
   const routes: RouteConfiguration[] = []
-  /** By the names of routes that are asked for already. */
+  /** The RBAC overrides for route tables that already use RDS, by table name. */
   const asked = new Map<string, PerFilter>()
   const listeners = resources.listeners.map((listener) => {
     let position = 0
@@ -41,7 +42,7 @@ export function withRulesInRoutes(resources: ProxyResources): ProxyResources {
 
 type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
 
-/** What a listener's filters say about who may call, by the filters' names; undefined where none does. */
+/** Per-route overrides for a listener's authorization filters, by filter name; undefined if it has none. */
 function rulesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined {
   const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
     if (name === REQUEST_READER) {
@@ -57,7 +58,7 @@ function rulesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined
   return found.length === 0 ? undefined : Object.fromEntries(found)
 }
 
-/** What is said of a host or a path already is more specific, and stays. */
+/** An existing override on a virtual host or route is more specific, and wins. */
 const withRules = (routes: RouteConfiguration, rules: PerFilter): RouteConfiguration => ({
   ...routes,
   virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyRuleset } from '#mesh'
-import type { Cluster } from './kinds.ts'
-import { withEndableConnections } from './open-connections.ts'
+import type { Cluster } from '../resources/kinds.ts'
+import { withEndableConnections } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
 const ruleset = {

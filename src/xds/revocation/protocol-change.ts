@@ -1,33 +1,38 @@
 /**
- * Connections from before a service speaks a protocol whose requests are looked at. Envoy goes on with them for ten minutes, and looks
- * at none of their requests; callers use them for all they ask. So they end, as those of callers who lost their right do
- * (open-connections.ts): until then the clusters that they lead to stay as they were, and requests go to others beside them.
+ * Revocation of TCP connections that were opened before a service's protocol changed to HTTP. They would bypass L7
+ * intentions for the ten minutes that the old listener drains, and callers send all their requests over them. So they
+ * are closed like those of denied callers (tcp-close.ts). Until then their clusters stay unchanged, and new requests
+ * use renamed copies.
  */
 import type { ProxyRuleset } from '#mesh'
-import { LOCAL_APP } from './inbound.ts'
-import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
-import { isGuard, judgedClusters, OPEN_CONNECTIONS, openingsFor } from './open-connections.ts'
+import { LOCAL_APP } from '../resources/inbound.ts'
+import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { isGuard, judgedClusters, OPEN_CONNECTIONS, openingsFor } from './tcp-close.ts'
 
-/** What earlier connections need until they have ended. */
+/** The resources that connections from before a protocol change need until they are closed. */
 export interface EarlierConnections {
-  /** The services that they are to. */
+  /** The destination services of those connections. */
   readonly services: ReadonlySet<string>
   readonly clusters: readonly Cluster[]
   readonly endpoints: readonly LoadAssignment[]
 }
 
-/** The services whose connections were judged as a whole, and whose requests are looked at now; by the clusters that these led to. */
+/** The services that have changed from L4 to L7, keyed by the clusters that their L4 connections use. */
 export function startingToBeRead(before: ProxyRuleset, now: ProxyRuleset): ReadonlyMap<string, string> {
   if (!isGuard(now)) return new Map()
   const still = judgedClusters(now)
   const services = new Set(still.values())
-  // All connections of a service end together: a named port or a subset that is taken away is no reason for that.
+  // All connections to a service close together, so removing a named port or a subset must not count as a protocol
+  // change.
   const isRead = ([cluster, service]: readonly [string, string]) =>
     now.Kind === 'connect-proxy' ? cluster === LOCAL_APP && !still.has(cluster) : !services.has(service)
   return new Map([...judgedClusters(before)].filter(isRead))
 }
 
-/** @param resources - what the proxy was told before */
+/**
+ * Extracts the clusters and endpoints that the L4 connections use. @param resources - the resources from before the
+ * protocol change
+ */
 export function earlierConnections(
   services: ReadonlyMap<string, string>,
   resources: ProxyResources,
@@ -39,7 +44,7 @@ export function earlierConnections(
   return { services: new Set(clusters.map(({ name = '' }) => services.get(name) ?? '')), clusters, endpoints }
 }
 
-/** What the connections of both need. Of two clusters with one name, Envoy has the older one. */
+/** Merges two sets. Of two clusters with the same name the older one wins, because Envoy has that one. */
 export function bothEarlier(older: EarlierConnections, newer: EarlierConnections): EarlierConnections {
   const clusters = new Set(older.clusters.map(({ name }) => name))
   const endpoints = new Set(older.endpoints.map((each) => each.cluster_name))
@@ -52,7 +57,7 @@ export function bothEarlier(older: EarlierConnections, newer: EarlierConnections
 
 const assignmentOf = ({ name = '', eds_cluster_config: asked }: Cluster): string => asked?.service_name || name
 
-/** The same resources beside what earlier connections need. */
+/** Adds the clusters of the old connections to `resources`, and renames the new clusters that have the same names. */
 export function besideEarlier(
   ruleset: ProxyRuleset,
   resources: ProxyResources,
@@ -60,7 +65,7 @@ export function besideEarlier(
 ): ProxyResources {
   const kept = new Set(earlier.clusters.map(({ name }) => name))
   const keptEndpoints = new Set(earlier.endpoints.map((each) => each.cluster_name))
-  // With one underscore it would be the cluster of a port that is called "next".
+  // With one underscore the name would collide with the cluster of a port named "next".
   const beside = (name = '') => `${name}__next`
   const clusters = resources.clusters.map((cluster): Cluster => {
     if (!kept.has(cluster.name)) return cluster
@@ -68,7 +73,7 @@ export function besideEarlier(
     return {
       ...cluster,
       name: beside(cluster.name),
-      // Its statistics go on under the name that it will have.
+      // Keeps the statistics under the cluster's final name.
       alt_stat_name: cluster.alt_stat_name || cluster.name || '',
       ...(cluster.eds_cluster_config && keptEndpoints.has(asked)
         ? { eds_cluster_config: { ...cluster.eds_cluster_config, service_name: beside(asked) } }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EndedConnections } from './ended-connections.ts'
+import { EndedConnections } from './schedule.ts'
 
 test('connections end when Envoy has the new rules, and only for a while', () => {
   const ended = new EndedConnections()

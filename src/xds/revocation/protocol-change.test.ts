@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyRuleset } from '#mesh'
-import { besideEarlier, startingToBeRead } from './earlier-connections.ts'
-import { LOCAL_APP, portCluster } from './inbound.ts'
+import { LOCAL_APP, portCluster } from '../resources/inbound.ts'
+import { besideEarlier, startingToBeRead } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
   const Ports = ports.map((Name, index) => ({ Name, Port: 9_000 + index }))

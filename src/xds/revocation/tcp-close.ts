@@ -1,11 +1,11 @@
 /**
- * Intentions for TCP connections that are open. Envoy judges a connection once. When its listener changes, it goes on for ten minutes, whoever
- * the caller is.
+ * Revocation for open TCP (L4) connections. Envoy authorizes a connection once, and after a listener update it drains
+ * for ten minutes, even if its caller is now denied.
  *
- * The one thing that makes Envoy close connections at once is a failed health check of the cluster that they lead to. So the clusters behind
- * connections that are judged as a whole are checked by asking this Envoy itself, at an address of its own, where routes say which
- * services' connections go on. While a check fails, new connections are made all the same: all instances fail then, and Envoy uses those
- * that it has.
+ * Only a failed active health check of the upstream cluster makes Envoy close connections immediately. So the clusters
+ * behind L4 listeners are health-checked against a loopback listener of the same Envoy, whose route table returns 503
+ * for the services to revoke. New connections still succeed while the check fails: all endpoints are unhealthy, so the
+ * cluster is in panic mode and uses them all.
  */
 import { hash } from 'node:crypto'
 import {
@@ -17,21 +17,24 @@ import {
   seesRequests,
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
-import { httpManager } from './http-manager.ts'
-import { LOCAL_APP, portCluster } from './inbound.ts'
-import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
-import { addressOf, seconds } from './values.ts'
+import { httpManager } from '../resources/http-manager.ts'
+import { LOCAL_APP, portCluster } from '../resources/inbound.ts'
+import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import { addressOf, seconds } from '../resources/values.ts'
 
-/** The name of the listener, and of its routes. */
+/** The name of the health check listener and of its route table. */
 export const OPEN_CONNECTIONS = 'open_connections'
-/** How soon connections end. */
+/** The health check interval, which bounds how quickly connections close. */
 const CHECK_MS = 500
-/** Where an Envoy asks itself, unless its application listens there. */
+/** The port of the health check listener, unless the application uses it. */
 const ASKED_PORT = 20_700
-/** Only an answer counts. Nobody may answer, as while Envoy starts or stops, and connections go on. */
+/**
+ * The unhealthy threshold for timeouts. Only a 503 closes connections; a missing response, as while Envoy starts or
+ * stops, must not.
+ */
 const NEVER = 1_000_000
 
-/** A service whose connections are judged as a whole, and the clusters that they lead to. */
+/** A service that is authorized per connection (L4), and the clusters that its connections use. */
 interface JudgedOnce {
   readonly service: string
   readonly said: CallersSaid
@@ -53,15 +56,15 @@ function judgedOnce(ruleset: Guard): readonly JudgedOnce[] {
   return clusters.length === 0 ? [] : [{ service: Service, said: Public, clusters }]
 }
 
-/** Whether the listeners of a proxy always decide who may call. */
+/** Whether the proxy enforces intentions on inbound traffic: a sidecar or a terminating gateway. */
 export const isGuard = (ruleset: ProxyRuleset): ruleset is Guard =>
   ruleset.Kind === 'connect-proxy' || ruleset.Kind === 'terminating-gateway'
 
-/** The services whose open connections can be ended. */
+/** The services whose open connections can be closed. */
 export const endableServices = (ruleset: ProxyRuleset): readonly string[] =>
   isGuard(ruleset) ? judgedOnce(ruleset).map(({ service }) => service) : []
 
-/** The clusters behind connections that are judged as a whole, with the services that these are to. */
+/** Maps each cluster behind an L4 listener to its service. */
 export const judgedClusters = (ruleset: ProxyRuleset): ReadonlyMap<string, string> =>
   new Map(
     isGuard(ruleset)
@@ -69,7 +72,7 @@ export const judgedClusters = (ruleset: ProxyRuleset): ReadonlyMap<string, strin
       : [],
   )
 
-/** The services that a caller could connect to before, and cannot now. */
+/** The L4 services that denied at least one previously allowed caller. */
 export function servicesLosingCallers(before: ProxyRuleset, now: ProxyRuleset): readonly string[] {
   if (!isGuard(before) || !isGuard(now)) return []
   const earlier = new Map(judgedOnce(before).map(({ service, said }) => [service, said]))
@@ -79,7 +82,7 @@ export function servicesLosingCallers(before: ProxyRuleset, now: ProxyRuleset): 
   })
 }
 
-/** The same resources, with all that lets open connections be ended. */
+/** Adds the health checks, listener and route table that let the server close open TCP connections. */
 export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyResources): ProxyResources {
   const services = isGuard(ruleset) && ruleset.TrustDomain !== '' ? judgedOnce(ruleset) : []
   if (!isGuard(ruleset) || services.length === 0) return resources
@@ -99,10 +102,10 @@ export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyRe
   const checked = new Set<string>()
   const clusters = resources.clusters.map((cluster) => {
     const service = byCluster.get(cluster.name ?? '')
-    // Somebody's own cluster may have checks of its own, and Envoy takes no others beside them.
+    // An escape-hatch cluster may define its own health checks, and Envoy accepts no second set.
     if (service === undefined || cluster.health_checks) return cluster
     const name = cluster.eds_cluster_config?.service_name || cluster.name || ''
-    // Or it finds its endpoints elsewhere: the application itself would be checked there.
+    // An escape-hatch cluster may also discover endpoints elsewhere; the check would then hit the application.
     if (!cluster.load_assignment && !asked.has(name)) return cluster
     checked.add(name)
     return {
@@ -120,7 +123,7 @@ export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyRe
   }
 }
 
-/** Where an Envoy asks itself which connections go on, and the answers. */
+/** The loopback listener that answers the health checks, and its route table. */
 export const openingsFor = (ruleset: ProxyRuleset): Pick<ProxyResources, 'listeners' | 'routes'> =>
   isGuard(ruleset)
     ? { listeners: [listenerAt(socketOf(ruleset))], routes: [openConnections(ruleset)] }
@@ -129,12 +132,12 @@ export const openingsFor = (ruleset: ProxyRuleset): Pick<ProxyResources, 'listen
 const socketOf = (ruleset: Guard) => addressOf({ Address: loopbackOf(ruleset), Port: portBeside(ruleset) })
 
 /**
- * An address of this machine alone, which no other Envoy on it is likely to have. Not a socket without a port: Envoy crashes when it
- * describes endpoints that are checked at one (`/config_dump?include_eds`).
+ * A loopback address that no other Envoy on the host is likely to use. A Unix socket would be simpler, but Envoy
+ * crashes in `/config_dump?include_eds` when a health check address is one.
  */
 function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: Guard): string {
   const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([TrustDomain, Datacenter, Node, ProxyID]), 'buffer')
-  // The last byte is neither that of a network nor of a broadcast, nor 127.0.0.1.
+  // The last byte avoids the network address, the broadcast address and 127.0.0.1.
   return `127.${a}.${b}.${2 + (c % 253)}`
 }
 
@@ -154,15 +157,15 @@ const listenerAt = (address: Message<'envoy.config.core.v3.Address'>): Listener 
   ],
 })
 
-/** How a service is asked for. */
+/** The health check path of a service. */
 const pathOf = (service: string) => `/${encodeURIComponent(service)}`
-/** Marks the transport that a check goes by, where the cluster has one of its own. */
+/** Selects a plaintext transport socket for health checks on a cluster that uses TLS. */
 const PLAIN = { plain: true }
 
 const withCheck = (cluster: Cluster, service: string): Cluster => ({
   ...cluster,
   close_connections_on_host_health_failure: true,
-  // Every check passes: Envoy would go on calling instances that are gone.
+  // The checks always pass, so without this Envoy would keep using removed endpoints.
   ignore_health_on_host_removal: true,
   health_checks: [
     {
@@ -189,11 +192,13 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
 })
 
 /**
- * Says which connections go on. The text differs whenever other callers may connect, so that a server can tell from its version whether an
- * Envoy that comes from another server has missed a change. It must not differ for any other reason: all connections would end.
+ * Builds the route table of the health check listener. Its version changes whenever the set of allowed callers does, so
+ * that a server can detect that a reconnecting Envoy has missed a change. It must not change for any other reason: that
+ * would close all connections.
  *
- * @param ended - the services whose connections end
- * @param isUnfinished - marks the table until all denied connections are closed, so that another server finishes the job if this one stops
+ * @param ended - the services whose connections are being closed
+ * @param isUnfinished - marks the table until all denied connections are closed, so that another server finishes the
+ *   job if this one stops
  */
 export function openConnections(
   ruleset: ProxyRuleset,

@@ -1,0 +1,108 @@
+/**
+ * Revocation: applies a new deny intention to connections that are already open through one Envoy. Pure: time is an argument.
+ *
+ * Envoy keeps the filters of an old listener for as long as that listener drains, so updating the RBAC filter is not enough.
+ * - HTTP connections: route-rbac.ts repeats the RBAC policy in the route table, which applies to open connections at once.
+ * - TCP connections: tcp-close.ts fails a health check of the local cluster, at the times that schedule.ts chooses.
+ * - TCP connections to a service that has become HTTP: protocol-change.ts keeps their cluster until they are closed.
+ *
+ * Reasons and alternatives: docs/decisions/0015-revocation.md.
+ */
+import type { ProxyRuleset } from '#mesh'
+import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
+import {
+  besideEarlier,
+  bothEarlier,
+  type EarlierConnections,
+  earlierConnections,
+  startingToBeRead,
+} from './protocol-change.ts'
+import { withRulesInRoutes } from './route-rbac.ts'
+import { EndedConnections } from './schedule.ts'
+import { endableServices, openConnections, servicesLosingCallers, withEndableConnections } from './tcp-close.ts'
+
+/** Adds the routes, health checks and listener that revocation needs to a proxy's resources. */
+export const withRevocation = (config: ProxyRuleset, resources: ProxyResources): ProxyResources =>
+  withEndableConnections(config, withRulesInRoutes(resources))
+
+/** The result of advancing the schedule. */
+export interface RevocationStep {
+  /** What must be rendered again: only the health check's route table, or all resources. */
+  readonly changed: 'nothing' | 'routes' | 'all'
+  /** When to step again; undefined if the next step waits for an ACK or a new config. */
+  readonly nextMs: number | undefined
+}
+
+/** The revocation state of one xDS stream. */
+export class Revocation {
+  readonly #schedule = new EndedConnections()
+  #legacy: EarlierConnections | undefined
+  #resumedVersion: string | undefined
+
+  /** The memory that this object retains of Envoy's requests. */
+  get clientBytes(): number {
+    return this.#resumedVersion?.length ?? 0
+  }
+
+  /**
+   * Schedules the closing of the connections that a new proxy config no longer allows.
+   *
+   * @param renderPrevious - renders `previous`; called only if a service has changed from TCP to HTTP
+   */
+  configChanged(previous: ProxyRuleset, current: ProxyRuleset, renderPrevious: () => ProxyResources): void {
+    this.#schedule.add(servicesLosingCallers(previous, current))
+    const services = startingToBeRead(previous, current)
+    if (services.size === 0) return
+    const legacy = earlierConnections(services, withRevocation(previous, renderPrevious()))
+    if (!legacy) return
+    // Connections to another service may still be open, and could never be closed without their clusters.
+    this.#legacy = this.#legacy ? bothEarlier(this.#legacy, legacy) : legacy
+    this.#schedule.add(legacy.services)
+  }
+
+  /** Like withRevocation(), and also keeps the clusters of connections that predate a protocol change. */
+  apply(config: ProxyRuleset, resources: ProxyResources): ProxyResources {
+    const revocable = withRevocation(config, resources)
+    return this.#legacy ? besideEarlier(config, revocable, this.#legacy) : revocable
+  }
+
+  /** Records the version of the health check's route table that Envoy had when it connected. */
+  resumeFrom(version: string | undefined): void {
+    this.#resumedVersion ??= version
+  }
+
+  /**
+   * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected: this server does not know which
+   * callers the previous intentions admitted.
+   *
+   * @param version - of the health check's route table for `config`, with no revocation in progress
+   * @returns whether Envoy has missed a change
+   */
+  catchUp(config: ProxyRuleset, version: string | undefined): boolean {
+    if (version === undefined || this.#resumedVersion === undefined) return false
+    const hasMissed = version !== this.#resumedVersion
+    if (hasMissed) this.#schedule.add(endableServices(config))
+    this.#resumedVersion = undefined
+    return hasMissed
+  }
+
+  /** The route table that replaces the health check's normal one while a revocation is in progress. */
+  activeRoutes(config: ProxyRuleset): RouteConfiguration | undefined {
+    return this.#schedule.isOver ? undefined : openConnections(config, this.#schedule.now, true)
+  }
+
+  /**
+   * Advances the schedule.
+   *
+   * @param isAcked - whether Envoy has ACKed the current intentions
+   */
+  step(nowMs: number, isAcked: boolean): RevocationStep {
+    const before = this.#schedule.now
+    const nextMs = this.#schedule.step(nowMs, isAcked)
+    if (this.#legacy && this.#schedule.isOver) {
+      this.#legacy = undefined
+      return { changed: 'all', nextMs }
+    }
+    return { changed: this.#schedule.now === before ? 'nothing' : 'routes', nextMs }
+  }
+}
