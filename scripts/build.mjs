@@ -22,8 +22,8 @@ import {
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { buildUi, UI_FOLDER } from './build-ui.mjs'
+import { bundledPackages, cycloneDx, licenseTexts } from './bundled-packages.mjs'
 import { ensurePackages } from './packages.mjs'
-
 import { capture, root } from './processes.mjs'
 
 /** Files that start on their own: the program, its threads, the service that `hanse up` shows, and the regex engine. */
@@ -92,10 +92,9 @@ export async function buildRelease(out = join(root, 'dist')) {
   }
   for (const folder of COPIED_FOLDERS) cpSync(join(root, folder), join(out, folder), { recursive: true })
   writeFileSync(join(out, 'package.json'), `${JSON.stringify(releasePackage(), undefined, 2)}\n`)
-  writeFileSync(
-    join(out, 'LICENSES-OF-PACKAGES.txt'),
-    licenses([...output.flatMap(({ moduleIds }) => moduleIds), ...ui].map((file) => relative(root, file))),
-  )
+  const packages = bundledPackages([...output.flatMap(({ moduleIds }) => moduleIds), ...ui])
+  writeFileSync(join(out, 'LICENSES-OF-PACKAGES.txt'), licenseTexts(packages))
+  writeFileSync(join(out, 'sbom.cdx.json'), `${JSON.stringify(cycloneDx(releasePackage(), packages), undefined, 2)}\n`)
   const written = new Set(output.map((chunk) => chunk.fileName))
   for (const file of readdirSync(join(out, PROGRAM_FOLDER))) {
     if (!written.has(file)) rmSync(join(out, PROGRAM_FOLDER, file))
@@ -145,24 +144,6 @@ function releasePackage() {
     readFileSync(join(root, 'package.json'), 'utf8'),
   )
   return { name, version, description, license, engines, bin: { hanse: 'bin/hanse' }, optionalDependencies }
-}
-
-/** The licences of the packages whose code is in the release, as these ask for. */
-function licenses(inputs) {
-  const packages = new Set(inputs.flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []))
-  return [...packages].sort().map(licenseOf).join('\n')
-}
-
-function licenseOf(folder) {
-  const { name, version, license } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'))
-  for (const file of ['LICENSE', 'LICENSE.md', 'LICENSE.txt', 'license']) {
-    try {
-      return `${name} ${version} (${license})\n\n${readFileSync(join(root, folder, file), 'utf8').trim()}\n`
-    } catch (error) {
-      if (error.code !== 'ENOENT') throw error
-    }
-  }
-  return `${name} ${version} (${license})\n`
 }
 
 if (process.argv[1] === import.meta.filename) {

@@ -2,7 +2,7 @@
  * The release that `npm run build` writes: complete in itself, and a package that npm takes.
  */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -40,6 +40,19 @@ test('the release is a package whose command is there, and names the packages wh
   assert.deepEqual([name, typeof version, dependencies], ['hanse', 'string', undefined])
   assert.equal(join(folder, bin.hanse), program)
   assert.match(readFileSync(join(folder, 'LICENSES-OF-PACKAGES.txt'), 'utf8'), /^yaml [\d.]+ \(ISC\)$/m)
+})
+
+test('the SBOM of the release and `npm sbom --omit dev` both list every bundled package, and each has a license text', () => {
+  const refsOf = (json: string): string[] =>
+    JSON.parse(json).components.map((component: { 'bom-ref': string }) => component['bom-ref'])
+  const bundled = refsOf(readFileSync(join(folder, 'sbom.cdx.json'), 'utf8'))
+  const args = ['sbom', '--sbom-format', 'cyclonedx', '--omit', 'dev', '--package-lock-only']
+  const production = refsOf(execFileSync('npm', args, { cwd: root, encoding: 'utf8' }))
+  // The pinned Node is an optional dependency and is not bundled.
+  assert.deepEqual(bundled.toSorted(), production.filter((ref) => !ref.startsWith('node-linux-')).sort())
+  const licenses = readFileSync(join(folder, 'LICENSES-OF-PACKAGES.txt'), 'utf8')
+  for (const ref of bundled) assert.ok(licenses.includes(`${ref.replace(/@(?=\d)/, ' ')} (`), ref)
+  assert.match(licenses, /^Copyright 2008 Google Inc\./m, 'the BSD notice in a source file of @bufbuild/protobuf')
 })
 
 test('the command runs where npm has put the pinned Node beside the package, as for a dependency of a project', () => {
