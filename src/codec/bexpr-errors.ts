@@ -1,10 +1,13 @@
 /**
- * What can be wrong with a filter.
+ * Errors from parsing and evaluating filter expressions.
  */
 import { errorTable } from '#base'
 
 export const filterError = errorTable({
-  /** 500, not 400: what Consul's clients get. `problem` alone for other frames (`Filter for subset "v1" …`). */
+  /**
+   * Status 500 rather than 400, to match Consul. Callers that use another prefix (`Filter for subset "v1" …`) read the
+   * `problem` fact.
+   */
   FILTER_INVALID: {
     status: 500,
     message: (facts: { problem: string }) => `Failed to create boolean expression evaluator: ${facts.problem}`,
@@ -12,7 +15,7 @@ export const filterError = errorTable({
   FILTER_TOO_COSTLY: {
     status: 400,
     message: ({ limit }: { limit: number }) =>
-      `Cannot apply the filter: it needs more than ${limit} steps for the records that it is asked of`,
-    hint: () => 'ask for fewer records (one service, one node), or compare instead of matching patterns',
+      `Cannot apply the filter: evaluating it on the selected records takes more than ${limit} steps`,
+    hint: () => 'query fewer records (one service, one node), or use comparisons instead of regular expressions',
   },
 })

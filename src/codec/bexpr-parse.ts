@@ -1,20 +1,21 @@
 /**
- * Filter text → syntax tree, with the error text that users of Consul's API see.
+ * Parses a filter expression into a syntax tree, with the same error messages as Consul's API.
  *
- * The text of a syntax error lists everything that could have stood at the furthest place the parser reached, sorted:
- * `1:13 (12): no match found, expected: "!=", "==", … or [ \t\r\n]`. So each attempt notes what it wanted and where.
+ * A syntax error lists, sorted, every token that would have been valid at the furthest position the parser reached:
+ * `1:13 (12): no match found, expected: "!=", "==", … or [ \t\r\n]`. Each parse attempt therefore records the token it
+ * expected and the position.
  *
  * Source: the public description of Consul's filter language; error texts as in test/vectors/http-operations.json.
  */
 
 export const MAX_FILTER_CHARACTERS = 16 * 1024
-/** Deepest nesting of parentheses and `not`. */
+/** Maximum nesting depth of parentheses and `not`. */
 export const MAX_FILTER_DEPTH = 64
 
-/** What is wrong with a filter, without any frame round it. */
+/** A filter error, without the message prefix that the caller adds. */
 export class FilterProblem extends Error {}
 
-/** The operators of the filter language, by the names that error texts have for them. */
+/** The operators of the filter language, named as in error messages. */
 export type FilterOperator =
   | 'Equal'
   | 'Not Equal'
@@ -25,7 +26,7 @@ export type FilterOperator =
   | 'Matches'
   | 'Not Matches'
 
-/** The syntax tree of a filter. A selector is the path to a field, one name for each level. */
+/** The syntax tree of a filter. A selector is the path to a field, with one name per level. */
 export type FilterNode =
   | { readonly type: 'and' | 'or'; readonly left: FilterNode; readonly right: FilterNode }
   | { readonly type: 'not'; readonly inner: FilterNode }
@@ -49,7 +50,7 @@ const SELECTOR_PART = /[a-zA-Z][a-zA-Z0-9_/]*/y
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?/y
 const INDEX_NUMBER = /[0-9]+/y
 
-/** An operator after a selector: the words, what they mean, whether a value follows. */
+/** Operators that follow a selector: their keywords, their meaning, and whether they take a value. */
 const OPERATORS: readonly { words: readonly string[]; operator: FilterOperator; takesValue: boolean }[] = [
   { words: ['=='], operator: 'Equal', takesValue: true },
   { words: ['!='], operator: 'Not Equal', takesValue: true },
@@ -247,7 +248,7 @@ class FilterParser {
     return undefined
   }
 
-  /** Skips blanks; true when there was one. */
+  /** Skips whitespace and returns whether there was any. */
   #blank(): boolean {
     const start = this.#at
     while (/[ \t\r\n]/.test(this.#text[this.#at] ?? '')) this.#at++

@@ -1,9 +1,9 @@
 /**
- * RE2 regular expressions, matched by re2js in time linear in the text and within a budget of work.
+ * RE2 regular expressions, matched by re2js in linear time and within a work budget.
  *
- * Linear is not cheap enough for a pattern from a client: a character can cost as much as the pattern has states. re2js
- * has no budget, so this file charges a `FilterWork` for each DFA state that re2js builds. A character that follows a
- * cached transition costs one step. regex-groups.ts returns what groups matched.
+ * Linear time is not cheap enough for a client-supplied pattern: one character can cost as many steps as the pattern
+ * has states. re2js has no budget, so this file charges a `FilterWork` for each DFA state that re2js builds. A
+ * character that follows a cached transition costs one step. For capture groups, see regex-groups.ts.
  */
 import { FilterWork } from './bexpr-work.ts'
 import { type ParsedRegex, parseRegex, type RegexLimits, RegexProblem } from './re2-parse.ts'
@@ -11,15 +11,16 @@ import { type ParsedRegex, parseRegex, type RegexLimits, RegexProblem } from './
 /** Limits for the patterns of filters, events, queries and templates. */
 export const FILTER_REGEX_LIMITS: RegexLimits = { characters: 1000, states: 5000, byteStates: 1_000_000 }
 
-/** Building a DFA state costs this much, and more for each instruction in it. */
+/** Base cost of building a DFA state. Each instruction in the state adds to it. */
 const STEPS_PER_DFA_STATE = 40
 const STEPS_PER_INSTRUCTION = 6
 
 /**
  * Compiles a pattern.
  *
- * @param work - counts the pattern's states, and the steps of each match
- * @returns whether the pattern matches anywhere in a text; it throws FILTER_TOO_COSTLY when `work` is used up
+ * @param work - budget that is charged for the pattern's states and for the steps of each match
+ * @returns a function that tests whether the pattern matches anywhere in a text, and throws FILTER_TOO_COSTLY when the
+ *   budget is exhausted
  * @throws RegexProblem
  */
 export function compileRegex(pattern: string, work = new FilterWork()): (text: string) => boolean {
@@ -29,7 +30,10 @@ export function compileRegex(pattern: string, work = new FilterWork()): (text: s
   return (text) => matches(text, work)
 }
 
-/** Compiles a parsed pattern. Each match is charged to its `work`, and throws FILTER_TOO_COSTLY when that is used up. */
+/**
+ * Compiles a parsed pattern. Each match is charged to its `work` budget and throws FILTER_TOO_COSTLY when the budget is
+ * exhausted.
+ */
 export function meteredMatcher({ set, states }: ParsedRegex): (text: string, work: FilterWork) => boolean {
   set.compile()
   const { dfa } = set

@@ -1,26 +1,26 @@
 /**
- * How much a filter may cost: whoever may ask for a list may also send a filter with it, and everybody else waits while it
- * runs.
+ * The work budget of a filter. Any client that may list records may also send a filter, and the filter blocks the event
+ * loop while it runs.
  *
- * A filter counts its steps over all records of one list. A step is one comparison, or one character of a text that a
- * regular expression reads: some twenty nanoseconds.
+ * Steps are counted across all records of one list. A step is one comparison, or one character read by a regular
+ * expression: about 20 ns.
  */
 import { filterError } from './bexpr-errors.ts'
 
-/** Steps over all records: some 100 ms. One short pattern on 10,000 instances takes about 200,000. */
+/** Maximum steps across all records: about 100 ms. One short pattern on 10,000 instances takes about 200,000. */
 export const MAX_FILTER_STEPS = 4_000_000
-/** States of all regular expressions of a filter together, after `{n,m}` is written out. */
+/** Maximum total states of a filter's regular expressions, after `{n,m}` is expanded. */
 export const MAX_FILTER_STATES = 10_000
-/** Characters that are searched, or compared, in one step. */
+/** Characters searched or compared per step. */
 const CHARACTERS_PER_STEP = 16
 
-/** Counts the steps of one filter over one list, and ends it with an error at the limit. */
+/** Counts the steps of one filter on one list, and throws when they exceed the limit. */
 export class FilterWork {
   readonly #limit: number
   #steps = 0
   #states = 0
 
-  /** @param limit - steps over all records */
+  /** @param limit - maximum steps across all records */
   constructor(limit = MAX_FILTER_STEPS) {
     this.#limit = limit
   }
@@ -30,7 +30,7 @@ export class FilterWork {
     if (!this.tryTake(steps)) throw filterError('FILTER_TOO_COSTLY', { limit: this.#limit })
   }
 
-  /** Counts a text before it is compared or searched. @throws HanseError FILTER_TOO_COSTLY */
+  /** Charges for comparing or searching a text. @throws HanseError FILTER_TOO_COSTLY */
   takeText(characters: number): void {
     this.take(1 + Math.floor(characters / CHARACTERS_PER_STEP))
   }

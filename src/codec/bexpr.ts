@@ -1,8 +1,8 @@
 /**
- * Filters as in `?filter=`: text and the shape of a record → a predicate.
+ * Compiles a `?filter=` expression and a record schema into a predicate.
  *
- * Selectors, operators and values are checked against the shape when the filter is compiled, so a misspelt name is an
- * error and not an empty answer. The predicate reads Consul's field names from plain records.
+ * Selectors, operators and values are checked against the schema at compile time, so a misspelt name gives an error
+ * instead of an empty result. The predicate reads Consul's field names from plain records.
  *
  * Source: the public description of Consul's filter language; error texts as in test/vectors/http-operations.json.
  */
@@ -13,8 +13,8 @@ import { FilterWork } from './bexpr-work.ts'
 import { RegexProblem } from './re2-parse.ts'
 
 /**
- * The shape of one field. `number` is a whole number; `list` a list of strings; `map` from any key to a string;
- * `{…}` an object; `[{…}]` a list of objects (true when any of them is); `{'*': …}` a map from any key to that shape.
+ * The type of one field: `number` is an integer, `list` a list of strings, `map` a map of strings, `{…}` an object,
+ * `[{…}]` a list of objects (matches if any element matches), and `{'*': …}` a map whose values have the given type.
  */
 export type FilterField =
   | 'string'
@@ -25,19 +25,19 @@ export type FilterField =
   | 'map'
   | FilterFields
   | readonly [FilterFields]
-/** The fields that a filter may name, with the type of each. */
+/** The fields that a filter may select, with their types. */
 export interface FilterFields {
   readonly [name: string]: FilterField
 }
 
-/** True when the record is wanted. Throws FILTER_TOO_COSTLY when all records together cost too much. */
+/** Returns true if the record matches. Throws FILTER_TOO_COSTLY when the budget for the list is exhausted. */
 export type Filter = (record: unknown) => boolean
 
 /**
- * Compiles a filter for one list: its steps are counted over all records that it is asked about.
+ * Compiles a filter for one list. All records passed to the predicate share one work budget.
  *
- * @param text - an empty or blank text wants everything
- * @throws HanseError FILTER_INVALID with the text that Consul's clients see
+ * @param text - an empty or blank expression matches every record
+ * @throws HanseError FILTER_INVALID with the same message as Consul
  */
 export function compileFilter(text: string, fields: FilterFields): Filter {
   if (text.trim() === '') return () => true
@@ -45,9 +45,9 @@ export function compileFilter(text: string, fields: FilterFields): Filter {
 }
 
 /**
- * Checks the syntax only, for filters whose records have no fixed shape (subsets of a service resolver).
+ * Checks only the syntax, for filters whose records have no fixed schema (service-resolver subsets).
  *
- * @throws HanseError FILTER_INVALID; its fact `problem` has no frame
+ * @throws HanseError FILTER_INVALID, whose `problem` fact is the message without its prefix
  */
 export function checkFilterSyntax(text: string): void {
   framed(() => parseFilter(text))
@@ -113,7 +113,9 @@ function compileMatch(node: MatchNode, { fields, work }: Compiling): Filter {
 }
 
 const EACH = Symbol('each element')
-/** One step of a selector; `optional` for a key of a map, which may be missing, unlike a field at its zero value. */
+/**
+ * One step of a selector. `optional` marks a map key, which may be missing; a missing struct field has its zero value.
+ */
 type Step = typeof EACH | { readonly key: string; readonly optional: boolean }
 
 function hasField(field: FilterField, name: string): boolean {
@@ -130,7 +132,7 @@ function fieldOf(field: FilterField, name: string): FilterField | undefined {
   return Object.hasOwn(field, '*') ? field['*'] : undefined
 }
 
-/** Returns the result of an operator for a value that does not exist: only its negative forms are true. */
+/** Returns an operator's result for a missing value: only the negated operators are true. */
 function negative(operator: FilterOperator): boolean {
   return operator === 'Not Equal' || operator === 'Not In' || operator === 'Not Matches' || operator === 'Is Empty'
 }
@@ -210,7 +212,7 @@ function equals(kind: string, text: string, name: string): Filter {
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 
-/** The value as the field's kind, or Go's error for it. */
+/** Converts the value to the field's type, or throws Go's conversion error. */
 function coerce(kind: string, text: string, name: string): number | boolean {
   if (kind === 'bool') {
     if (TRUE.has(text)) return true

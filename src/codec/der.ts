@@ -1,8 +1,8 @@
 /**
- * DER: the few ASN.1 shapes that certificates are made of, written and walked.
+ * DER encoding and decoding of the ASN.1 types that X.509 certificates use.
  *
- * The writer makes definite lengths only; the reader walks one tag-length-value after another with its limits checked.
- * What the values mean is the business of x509.ts.
+ * The encoder writes only definite lengths. The decoder iterates over tag-length-value items with bounds checks.
+ * x509.ts interprets the values.
  *
  * Source: ITU-T X.690 (DER).
  */
@@ -29,18 +29,18 @@ function lengthBytes(length: number): Buffer {
   return Buffer.from([0x80 | bytes.length, ...bytes])
 }
 
-/** Writes one value with its tag and length in front. */
+/** Encodes one value, prefixed with its tag and length. */
 export function derValue(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts)
   return Buffer.concat([Buffer.from([tag]), lengthBytes(content.length), content])
 }
 
-/** Writes a SEQUENCE of values that are encoded already. */
+/** Encodes a SEQUENCE of already encoded values. */
 export function derSequence(...parts: readonly Uint8Array[]): Buffer {
   return derValue(DER_TAG.sequence, ...parts)
 }
 
-/** A non-negative integer from its big-endian bytes. */
+/** Encodes a non-negative INTEGER from its big-endian bytes. */
 export function derInteger(bytes: Uint8Array): Buffer {
   let from = 0
   while (from < bytes.length - 1 && bytes[from] === 0) from++
@@ -49,7 +49,7 @@ export function derInteger(bytes: Uint8Array): Buffer {
   return derValue(DER_TAG.integer, signed ? Buffer.from([0]) : Buffer.alloc(0), trimmed)
 }
 
-/** "2.5.29.15" as an object identifier. */
+/** Encodes a dotted object identifier such as "2.5.29.15". */
 export function derOid(dotted: string): Buffer {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number)
   const bytes: number[] = []
@@ -62,24 +62,24 @@ export function derOid(dotted: string): Buffer {
   return derValue(DER_TAG.oid, Buffer.from(bytes))
 }
 
-/** A bit string whose last byte has `unusedBits` meaningless bits. */
+/** Encodes a BIT STRING whose last byte has `unusedBits` padding bits. */
 export function derBitString(bytes: Uint8Array, unusedBits = 0): Buffer {
   return derValue(DER_TAG.bitString, Buffer.from([unusedBits]), bytes)
 }
 
-/** Writes a BOOLEAN; DER has one byte for true, 0xff. */
+/** Encodes a BOOLEAN. DER requires 0xff for true. */
 export function derBoolean(value: boolean): Buffer {
   return derValue(DER_TAG.boolean, Buffer.from([value ? 0xff : 0x00]))
 }
 
-/** A validity stamp: UTCTime up to 2049, GeneralizedTime after it (RFC 5280 §4.1.2.5). Seconds precision. */
+/** Encodes a validity timestamp to the second: UTCTime up to 2049, GeneralizedTime from 2050 (RFC 5280 §4.1.2.5). */
 export function derTime(wallMs: number): Buffer {
   const digits = new Date(wallMs).toISOString().replace(/[-:T]|\.\d+Z/g, '')
   if (Number(digits.slice(0, 4)) < 2050) return derValue(DER_TAG.utcTime, Buffer.from(`${digits.slice(2)}Z`))
   return derValue(DER_TAG.generalizedTime, Buffer.from(`${digits}Z`))
 }
 
-/** One value as found: its tag, its content, and the whole of it with tag and length. */
+/** One decoded value: its tag, its content, and its full encoding including tag and length. */
 export interface DerItem {
   readonly tag: number
   readonly content: Buffer
@@ -87,23 +87,24 @@ export interface DerItem {
 }
 
 /**
- * The values that `bytes` consist of, one after another.
+ * Splits `bytes` into consecutive DER values.
  *
- * @throws X509_BAD_DER when a length runs past the end or has a form that DER does not allow
+ * @throws X509_BAD_DER when a length exceeds the input or has a form that DER does not allow
  */
 export function derItems(bytes: Buffer): DerItem[] {
   const items: DerItem[] = []
   for (let at = 0; at < bytes.length; ) {
     const tag = bytes[at] ?? 0
     const first = bytes[at + 1]
-    if (first === undefined) throw x509Error('X509_BAD_DER', { reason: 'it ends inside a header' })
+    if (first === undefined) throw x509Error('X509_BAD_DER', { reason: 'truncated header' })
     const lengthSize = first < 0x80 ? 0 : first & 0x7f
-    if (first === 0x80 || lengthSize > 4) throw x509Error('X509_BAD_DER', { reason: 'a length has a form DER forbids' })
-    if (at + 2 + lengthSize > bytes.length) throw x509Error('X509_BAD_DER', { reason: 'it ends inside a length' })
+    if (first === 0x80 || lengthSize > 4)
+      throw x509Error('X509_BAD_DER', { reason: 'a length has a form that DER does not allow' })
+    if (at + 2 + lengthSize > bytes.length) throw x509Error('X509_BAD_DER', { reason: 'truncated length' })
     const length = lengthSize === 0 ? first : bytes.readUIntBE(at + 2, lengthSize)
     const start = at + 2 + lengthSize
     if (start + length > bytes.length)
-      throw x509Error('X509_BAD_DER', { reason: 'a value is longer than what holds it' })
+      throw x509Error('X509_BAD_DER', { reason: 'a value is longer than its container' })
     items.push({ tag, content: bytes.subarray(start, start + length), whole: bytes.subarray(at, start + length) })
     at = start + length
   }

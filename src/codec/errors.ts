@@ -1,5 +1,5 @@
 /**
- * What can be wrong with bytes and text from outside.
+ * Errors from encoding and decoding msgpack, protobuf, JSON and timestamps.
  */
 import { errorTable } from '#base'
 

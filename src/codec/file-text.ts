@@ -1,6 +1,6 @@
 /**
- * The text of a file that people write, or pipe in: UTF-8, or UTF-16 with a byte order mark, as Windows saves it. Anything
- * else is refused, because a name that is read wrongly would be stored as another name.
+ * Decodes user-supplied files and standard input: UTF-8, or UTF-16 with a byte order mark as Windows saves it. Other
+ * encodings are rejected, because a misread name would be stored as a different name.
  */
 import { isUtf8 } from 'node:buffer'
 import { textError } from './hcl-errors.ts'
@@ -9,10 +9,10 @@ const LINE_END = 0x0a
 const NUL = 0
 
 /**
- * Reads the bytes of a text, without its byte order mark.
+ * Decodes text and strips its byte order mark.
  *
- * @param file - its name in errors
- * @throws HanseError TEXT_ENCODING with the first line that cannot be read
+ * @param file - the file name for error messages
+ * @throws HanseError TEXT_ENCODING with the first line that cannot be decoded
  */
 export function textOf(bytes: Uint8Array, file: string): string {
   const [first, second] = bytes
@@ -31,7 +31,10 @@ export function textOf(bytes: Uint8Array, file: string): string {
   throw textError('TEXT_ENCODING', { file, line })
 }
 
-/** Reads certificates, keys or a token. Text between them may be of any encoding: nobody reads it. @throws TEXT_ENCODING */
+/**
+ * Decodes certificates, keys or a token. Text between PEM blocks is ignored and may have any encoding. @throws
+ * TEXT_ENCODING
+ */
 export function pemTextOf(bytes: Uint8Array, file: string): string {
   const isUtf16 = bytes[0] === 0xff || bytes[0] === 0xfe
   return isUtf16 ? textOf(bytes, file) : new TextDecoder().decode(bytes)

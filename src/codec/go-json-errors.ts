@@ -1,10 +1,10 @@
 /**
- * What can be wrong with JSON bodies, in the words of Go, which Consul's clients print.
+ * Errors for JSON bodies, worded as in Go because Consul's clients print them.
  */
 import { errorTable } from '#base'
 
 export const goJsonError = errorTable({
-  /** `problem` is Go's text; callers put their own frame before it (`Request decode failed: …`). */
+  /** `problem` is Go's message. Callers add their own prefix (`Request decode failed: …`). */
   JSON_DECODE: { status: 400, message: (facts: { problem: string }) => facts.problem },
   JSON_ENCODE: { status: 500, message: (facts: { value: string }) => `json: unsupported value: ${facts.value}` },
 })

@@ -1,28 +1,28 @@
 /**
- * A strict JSON reader that names faults as Go's encoding/json does and knows the place of every key.
+ * A strict JSON parser that reports errors as Go's encoding/json does and tracks the source position of every key.
  *
- * One reader for two uses: request bodies, whose error texts clients match on (`invalid character 'b' looking for
- * beginning of object key string`), and configuration files, whose errors need line and column. Strings follow Go:
- * a lone surrogate becomes U+FFFD. Integers beyond 2^53 are kept as BigInt when asked for.
+ * It parses request bodies, whose error messages clients match on (`invalid character 'b' looking for beginning of
+ * object key string`), and configuration files, whose errors need a line and column. As in Go, a lone surrogate becomes
+ * U+FFFD. Integers beyond 2^53 can be returned as BigInt.
  *
- * Source: RFC 8259; error texts as documented and observed of Go's standard library.
+ * Source: RFC 8259; the documented and observed error messages of Go's standard library.
  */
 import type { Position, TextSource } from './hcl-positions.ts'
 
-/** Deepest nesting; Go allows 10,000, no body of ours comes near 200. */
+/** Maximum nesting depth. Go allows 10,000, but no API body comes near 200. */
 export const MAX_JSON_DEPTH = 200
 
-/** Objects and lists in one text from outside: each becomes a record that is far larger than its two characters. */
+/** Maximum objects and lists in one untrusted document. Each takes far more memory than its two characters. */
 export const MAX_JSON_OBJECTS = 32_768
 
-/** What the reader returns. A bigint appears only when `bigIntegers` is on. */
+/** A parsed JSON value. A bigint appears only when `bigIntegers` is on. */
 export type JsonValue = string | number | bigint | boolean | null | JsonValue[] | JsonObject
-/** A JSON object, its keys in the order of the text. */
+/** A JSON object with its keys in source order. */
 export interface JsonObject {
   [key: string]: JsonValue
 }
 
-/** Turned into a coded error by go-json.ts. `offset` counts UTF-16 units from the start. */
+/** A syntax error, which go-json.ts converts to a coded error. `offset` is in UTF-16 code units. */
 export class JsonProblem extends Error {
   readonly offset: number
   constructor(problem: string, offset: number) {
@@ -31,19 +31,19 @@ export class JsonProblem extends Error {
   }
 }
 
-/** What differs between the two uses of the reader: error texts, large integers, limits and places. */
+/** Parser options that differ between request bodies and configuration files. */
 export interface JsonReaderOptions {
-  /** Text for an input that stops in the middle. */
+  /** Error message for truncated input. */
   readonly truncated: string
-  /** Text for an input without any value. */
+  /** Error message for input that contains no value. */
   readonly empty: string
-  /** BigInt for integers that a number cannot hold. */
+  /** Return integers beyond 2^53 as BigInt. */
   readonly bigIntegers: boolean
-  /** Most objects and lists. */
+  /** Maximum number of objects and lists. */
   readonly maxObjects: number
-  /** Told the place of every key and element. */
+  /** Called with the source position of every key and element. */
   readonly notePlace?: TextSource['notePlace']
-  /** Told of a key before its value is replaced by a later one. */
+  /** Called for a duplicate key, before its earlier value is replaced. */
   readonly noteRepeat?: TextSource['noteRepeat']
 }
 
@@ -60,7 +60,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   t: '\t',
 }
 
-/** Reads one value that fills the text. */
+/** Parses a text that contains exactly one JSON value. */
 export function readJson(text: string, options: JsonReaderOptions): JsonValue {
   const reader = new JsonReader(text, options)
   return reader.read()
@@ -215,7 +215,7 @@ class JsonReader {
     return value
   }
 
-  /** Offsets are asked for in rising order, so lines are counted once. */
+  /** Offsets are requested in ascending order, so each line is counted only once. */
   #position(offset: number): Position {
     for (let next = this.#text.indexOf('\n', this.#lineStart); next !== -1 && next < offset; ) {
       this.#line++
@@ -262,7 +262,7 @@ function setOwnJson(object: JsonObject, key: string, value: JsonValue): void {
   }
 }
 
-/** The character as Go prints it: it looks at single bytes, so one above 0x7f shows as its first byte. */
+/** Quotes a character as Go does. Go examines single bytes, so a character above 0x7f is shown as its first byte. */
 function quoteCharacter(text: string, at: number): string {
   const char = String.fromCodePoint(text.codePointAt(at) ?? 0)
   if (char === "'") return "'\\''"

@@ -1,9 +1,9 @@
 /**
- * JSON as Go's encoding/json writes and reads it, which is what Consul's clients send and compare.
+ * JSON encoding and decoding compatible with Go's encoding/json, which Consul's clients send and expect.
  *
- * Writing: `<`, `>`, `&`, U+2028 and U+2029 are escaped, a BigInt is a number, bytes are base64, a `Map` is a Go map
- * (keys sorted), members that are `undefined` are left out. Reading: errors carry Go's words. Values are plain
- * here; schema.ts makes typed ones of them.
+ * Encoding escapes `<`, `>`, `&`, U+2028 and U+2029, writes a BigInt as a number, bytes as base64 and a `Map` with
+ * sorted keys, and omits `undefined` members. Decoding reports errors in Go's wording. Values are untyped here;
+ * schema.ts converts them to typed values.
  */
 import { goJsonError } from './go-json-errors.ts'
 import { JsonProblem, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
@@ -13,17 +13,17 @@ import { MAX_TEXT_CHARACTERS, MAX_TEXT_VALUES, positionAt, type TextSource, type
 export { goJsonError }
 
 export interface GoJsonOptions {
-  /** Indent of one level, for `?pretty` (four spaces) and the CLI; compact without it. */
+  /** Indentation per level, for `?pretty` (four spaces) and the CLI. Output is compact if unset. */
   readonly indent?: string
 }
 
-/** Deepest value that is written; a cycle ends here instead of in a stack overflow. */
+/** Maximum encoding depth, so that a cycle fails with an error instead of a stack overflow. */
 export const MAX_ENCODE_DEPTH = 1000
 
 /**
- * Writes a value as Go does.
+ * Encodes a value as Go does.
  *
- * @throws HanseError JSON_ENCODE for NaN, infinities, functions, symbols and values nested without end
+ * @throws HanseError JSON_ENCODE for NaN, infinities, functions, symbols and cyclic values
  */
 export function goJson(value: unknown, options: GoJsonOptions = {}): string {
   const plain = isPlain(value, 0) ? JSON.stringify(value, null, options.indent) : undefined
@@ -32,7 +32,10 @@ export function goJson(value: unknown, options: GoJsonOptions = {}): string {
 }
 
 const HTML = /[<>&\u2028\u2029]/g
-/** JSON.stringify writes one as its code, Go as U+FFFD; the text may also be an escaped backslash before a `u`. */
+/**
+ * JSON.stringify escapes a lone surrogate, whereas Go writes U+FFFD. The pattern can also match an escaped backslash
+ * before a `u`.
+ */
 const LONE_SURROGATE = /\\ud[89a-f]/
 
 function escaped(char: string): string {
@@ -40,8 +43,8 @@ function escaped(char: string): string {
 }
 
 /**
- * Whether the engine's own writer gives the same text but for the escapes: it is several times faster.
- * Not for BigInt, bytes, maps, −0, infinities, objects of classes.
+ * Whether the fast path applies: JSON.stringify is several times faster and, apart from escapes, gives the same text.
+ * It does not for BigInt, bytes, maps, −0, infinities and class instances.
  */
 function isPlain(value: unknown, depth: number): boolean {
   switch (typeof value) {
@@ -124,7 +127,7 @@ const SHORT: Readonly<Record<string, string>> = {
   '\t': '\\t',
 }
 
-/** A string as Go writes it, with quotes. A lone surrogate becomes U+FFFD, written `\ufffd`. */
+/** Quotes a string as Go does. A lone surrogate becomes U+FFFD, written `\ufffd`. */
 export function goString(text: string): string {
   if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
   const safe = text.replace(ESCAPED, (char) => SHORT[char] ?? escaped(char))
@@ -137,11 +140,11 @@ function goNumberName(value: number): string {
 }
 
 /**
- * Reads a request body.
+ * Parses a request body.
  *
- * @param maxObjects - most objects and lists; whoever reads the answer of a server it trusts may leave it open
- * @returns plain values; integers that a number cannot hold come as BigInt
- * @throws HanseError JSON_DECODE with Go's text: `EOF` for an empty body, `unexpected EOF` for one cut off,
+ * @param maxObjects - maximum objects and lists; may be unlimited for a response from a trusted server
+ * @returns plain values, with integers beyond 2^53 as BigInt
+ * @throws HanseError JSON_DECODE with Go's message: `EOF` for an empty body, `unexpected EOF` for a truncated body,
  *   `invalid character 'b' looking for beginning of object key string`, …
  */
 export function parseGoJson(text: string, maxObjects = MAX_JSON_OBJECTS): JsonValue {
@@ -155,13 +158,13 @@ export function parseGoJson(text: string, maxObjects = MAX_JSON_OBJECTS): JsonVa
   }
 }
 
-/** Integers that a number may not hold, and surrogates, which Go reads in another way. */
+/** Matches input that Go parses differently from JSON.parse: integers that may exceed 2^53, and surrogates. */
 const READ_OTHERWISE = /\d{16}|\\u[dD]/
 
 /**
- * What the engine's own reader makes of a text, which takes a fifth of the time.
+ * Fast path: parses with JSON.parse, which is five times faster.
  *
- * @returns undefined where the other reader might say something else: limits, errors, odd values
+ * @returns undefined if the strict parser could give a different result (limits, errors, unusual values)
  */
 function parseQuickly(text: string, maxObjects: number): JsonValue | undefined {
   if (READ_OTHERWISE.test(text) || !text.isWellFormed() || !opensAtMost(text, Math.min(maxObjects, MAX_JSON_DEPTH))) {
@@ -175,7 +178,10 @@ function parseQuickly(text: string, maxObjects: number): JsonValue | undefined {
   }
 }
 
-/** Whether a text has no more objects and lists than `limit`; it may have fewer than it looks. */
+/**
+ * Whether a text has at most `limit` objects and lists. Brackets inside strings are counted too, so this can
+ * overestimate.
+ */
 function opensAtMost(text: string, limit: number): boolean {
   let count = 0
   for (const bracket of ['{', '[']) {
@@ -187,7 +193,7 @@ function opensAtMost(text: string, limit: number): boolean {
 }
 
 /**
- * Reads a configuration file in JSON.
+ * Parses a JSON configuration file.
  *
  * @throws HanseError JSON_SYNTAX with file, line and column; TEXT_TOO_LARGE
  */
@@ -217,7 +223,7 @@ export function parseJson(text: string, source: TextSource): TextValue {
   }
 }
 
-/** The reader made none (`bigIntegers: false`); this says so to the compiler, once, at the top. */
+/** Narrows the type: with `bigIntegers: false` the parser returns no BigInt. */
 function withoutBigInt(value: JsonValue): TextValue {
   return value as TextValue
 }

@@ -1,8 +1,8 @@
 /**
- * What can be wrong with a configuration text, in HCL or JSON: encoding, syntax, size, depth.
+ * Errors for HCL and JSON configuration text: encoding, syntax, size and depth.
  *
- * The `problem` fact is the parser's own sentence, without file and place: callers that print another frame round it
- * (ACL rules: `At 1:8: …`) build that from `line`, `column` and `problem`.
+ * The `problem` fact is the parser's message without file or position. Callers that need another format (ACL rules: `At
+ * 1:8: …`) build it from `line`, `column` and `problem`.
  */
 import { errorTable } from '#base'
 

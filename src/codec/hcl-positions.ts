@@ -1,37 +1,37 @@
 /**
- * Parsed configuration values, and where a key stood in its text: told beside the value, not inside it.
+ * Types for parsed configuration values and their source positions.
  *
- * Parsers return plain objects and lists, as decoders expect them, and tell the place of every key and element to whoever
- * asks (`TextSource.notePlace`). So a later check can say `server.hcl:12` about a key it does not like.
+ * Parsers return plain objects and lists, as decoders expect, and report the position of every key and element through
+ * a callback (`TextSource.notePlace`). Later validation can then cite `server.hcl:12` for an invalid key.
  */
 
-/** Longest text that is parsed, in characters. Far above any configuration; the store's largest entry is 512 KB. */
+/** Maximum input length in characters. Far above any real configuration; the store's largest entry is 512 KB. */
 export const MAX_TEXT_CHARACTERS = 4 * 1024 * 1024
-/** Most values in one text, whatever their kind: an ACL rule is two. */
+/** Maximum number of values of any type in one text. An ACL rule counts as two. */
 export const MAX_TEXT_VALUES = 500_000
 
-/** A parsed configuration value. Integers above 2^53 lose digits, as in every JSON reader for people. */
+/** A parsed configuration value. Integers above 2^53 lose precision, as with JSON.parse. */
 export type TextValue = string | number | boolean | null | TextValue[] | TextObject
-/** An object or block of a configuration text. */
+/** An object or block in a configuration file. */
 export interface TextObject {
   [key: string]: TextValue
 }
 
-/** 1-based; columns count UTF-16 units. */
+/** A 1-based source position. Columns count UTF-16 code units. */
 export interface Position {
   readonly line: number
   readonly column: number
 }
 
-/** The file that is parsed, and who is told where its keys stand. */
+/** The file being parsed, and callbacks that receive source positions. */
 export interface TextSource {
-  /** Named in errors. */
+  /** The file name for error messages. */
   readonly file: string
-  /** Told where each key of an object, and each element of a list, stood. */
+  /** Called with the position of each object key and each list element. */
   readonly notePlace?: (holder: object, key: string | number, position: Position) => void
-  /** Told of a key that a JSON object has again, while it still has the earlier value and place. */
+  /** Called for a duplicate key in a JSON object, while the key still has its earlier value and position. */
   readonly noteRepeat?: (holder: object, key: string) => void
-  /** Errors quote no word of the text. */
+  /** If true, error messages quote nothing from the text. */
   readonly holdsSecrets?: boolean
 }
 
@@ -44,12 +44,12 @@ export function setOwn(holder: TextObject, key: string, value: TextValue): void 
   }
 }
 
-/** Own property or undefined, never one of Object's own (`constructor`, `toString`). */
+/** Returns an own property or undefined, never an inherited one (`constructor`, `toString`). */
 export function getOwn(holder: TextObject, key: string): TextValue | undefined {
   return Object.hasOwn(holder, key) ? holder[key] : undefined
 }
 
-/** Says whether a configuration value is an object, and neither a list nor a single value. */
+/** Whether a configuration value is an object rather than a list or a scalar. */
 export function isTextObject(value: TextValue | undefined): value is TextObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

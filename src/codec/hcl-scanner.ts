@@ -1,14 +1,15 @@
 /**
- * HCL 1 text → tokens with their places: comments, identifiers, numbers, strings with escapes, heredocs.
+ * Tokenizer for HCL 1: comments, identifiers, numbers, strings with escapes and heredocs, each with its source
+ * position.
  *
- * One token at a time, so that memory is bounded by the value that is being built. Interpolations (`${…}`) are kept as
- * text: nothing in agent configuration, ACL rules or config entries evaluates them.
+ * Tokens are produced one at a time, so memory is bounded by the value being built. Interpolations (`${…}`) are left as
+ * text: agent configuration, ACL rules and config entries never evaluate them.
  *
  * Source: the HCL 1 syntax description (public README and specification of the language).
  */
 import type { Position } from './hcl-positions.ts'
 
-/** The types of tokens, by the names that HCL's error texts have for them. */
+/** Token types, named as in HCL's error messages. */
 export type TokenType =
   | 'EOF'
   | 'IDENT'
@@ -28,15 +29,15 @@ export interface Token {
   readonly type: TokenType
   /** The text as written. */
   readonly text: string
-  /** The value: of strings and heredocs without quotes and escapes. */
+  /** The token's value. Strings and heredocs are unquoted and unescaped. */
   readonly value: string | number | boolean
   readonly at: Position
 }
 
-/** Turned into HCL_SYNTAX with the file's name by parseHcl(). */
+/** A syntax error, which parseHcl() converts to HCL_SYNTAX with the file name. */
 export class HclProblem extends Error {
   readonly at: Position
-  /** The problem without words of the text, for texts that may hold secrets. */
+  /** The message without any quoted input, for files that may contain secrets. */
   readonly discreet: string
   constructor(problem: string, at: Position, discreet = problem) {
     super(problem)
@@ -82,7 +83,7 @@ export class HclScanner {
     this.#text = text.charCodeAt(0) === 0xfeff ? text.slice(1) : text
   }
 
-  /** The next token; `EOF` for ever after the end. */
+  /** Returns the next token, or `EOF` on every call after the end. */
   next(): Token {
     this.#skipBlank()
     const at = this.#position()
@@ -232,7 +233,7 @@ export class HclScanner {
   }
 }
 
-/** Takes the smallest common indent off every line that has text. */
+/** Removes the common indentation from all non-blank lines. */
 function unindent(lines: readonly string[]): string[] {
   let common = Number.POSITIVE_INFINITY
   for (const line of lines) {

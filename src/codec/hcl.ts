@@ -1,10 +1,10 @@
 /**
- * HCL 1 text → plain values, the way Consul's decoder meets them.
+ * Parses HCL 1 into plain values, structured as Consul's decoder sees them.
  *
- * `key = value` sets a key, `key { … }` sets an object, `key "label" { … }` nests (`{key: {label: {…}}}`), and a key whose
- * objects are repeated becomes a list of objects. A scalar given twice: the last wins. What a key means, and whether
- * one object stands for a list of one, is the reader's business. Places of keys: `notePlace`. A text that begins with `{` is
- * JSON, which HCL has as its second syntax.
+ * `key = value` sets a key, `key { … }` sets an object, `key "label" { … }` nests (`{key: {label: {…}}}`), and repeated
+ * blocks become a list of objects. If a scalar is set twice, the last value wins. The caller interprets the keys and
+ * decides whether a single object counts as a list. Source positions are reported through `notePlace`. Text that begins
+ * with `{` is parsed as JSON, HCL's alternative syntax.
  */
 import { parseJson } from './go-json.ts'
 import { textError } from './hcl-errors.ts'
@@ -20,7 +20,7 @@ import {
 } from './hcl-positions.ts'
 import { HclProblem, HclScanner, type Token, type TokenType } from './hcl-scanner.ts'
 
-/** Deepest nesting of objects and lists. */
+/** Maximum nesting depth of objects and lists. */
 export const MAX_TEXT_DEPTH = 100
 
 /**
@@ -54,7 +54,7 @@ class HclParser {
   #token: Token
   #depth = 0
   #values = 0
-  /** Lists known to hold objects only, so that they are not looked through for each of a hundred thousand blocks. */
+  /** Lists known to contain only objects, so that they are not rescanned for each of 100,000 blocks. */
   readonly #objectLists = new Set<TextValue[]>()
 
   constructor(text: string, source: TextSource) {
@@ -149,7 +149,7 @@ class HclParser {
     return list
   }
 
-  /** Sets a key; a second object under the same key makes a list of both. */
+  /** Sets a key. A second object under the same key turns the value into a list of both. */
   #add(into: TextObject, key: Token, value: TextValue): void {
     const name = String(key.value)
     const before = getOwn(into, name)

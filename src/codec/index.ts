@@ -1,5 +1,6 @@
 /**
- * codec/: bytes ⇄ values. The msgpack dialect of the wire, protobuf, schemas, shapes, LZW, certificates, HCL, filters. Pure.
+ * Pure encoders and decoders: the wire protocol's msgpack dialect, protobuf, schemas, LZW, certificates, HCL and
+ * filters.
  */
 export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr.ts'
 export { compileRegex } from './bexpr-regex.ts'

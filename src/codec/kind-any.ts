@@ -1,5 +1,5 @@
 /**
- * Values without a schema, as in opaque `Config` maps.
+ * Codec for schemaless values, such as opaque `Config` maps.
  */
 import { deeper, type Json, type Kind, setKey } from './kind.ts'
 import { rawJson } from './kind-scalars.ts'
@@ -8,8 +8,8 @@ import { type MsgpackValue, writeValue } from './msgpack-value.ts'
 import type { MsgpackWriter } from './msgpack-writer.ts'
 
 /**
- * A value without a schema, as in the opaque `Config` maps. Numbers are float64 on the wire, as Go makes them of JSON;
- * integers that a peer sent as such are bigint here, so that they travel on as integers.
+ * A schemaless value, as in opaque `Config` maps. Numbers are float64 on the wire, as Go decodes them from JSON.
+ * Integers that a peer encoded as integers are held as bigint, so that they are re-encoded as integers.
  */
 export const any: Kind<MsgpackValue> = {
   kindName: 'any',

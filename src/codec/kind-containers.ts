@@ -1,5 +1,6 @@
 /**
- * Lists, maps and pointers. Nil is null: nil and empty are different bytes and different JSON.
+ * Codecs for lists, maps and pointers. Go's nil is null, because nil and empty encode differently in both msgpack and
+ * JSON.
  */
 import { deeper, type Json, jsonType, type Kind, setKey } from './kind.ts'
 
@@ -33,7 +34,7 @@ export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
   }
 }
 
-/** A map with string keys, written sorted; nil is null. Reading keeps the order of arrival. */
+/** A map with string keys; nil is null. Encoding sorts the keys, and decoding preserves their order. */
 export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> {
   return {
     kindName: `map of ${item.kindName}`,

@@ -1,5 +1,5 @@
 /**
- * Scalars: strings, booleans, numbers, bytes.
+ * Codecs for scalars: strings, booleans, numbers and bytes.
  */
 import { type Json, jsonType, type Kind } from './kind.ts'
 import type { MsgpackReader } from './msgpack-reader.ts'
@@ -62,14 +62,14 @@ function wideKind(kindName: string, signed: boolean): Kind<number | bigint> {
   }
 }
 
-/** All 64 bits: a number where it is exact, a bigint beyond 2^53 (`Hash`, KV `Flags`). */
+/** A full 64-bit unsigned integer: a number up to 2^53, a bigint beyond (`Hash`, KV `Flags`). */
 export const uint64 = wideKind('uint64', false)
-/** The same with a sign: durations that are stored. */
+/** The signed counterpart of `uint64`, used for stored durations. */
 export const int64 = wideKind('int64', true)
 
 /**
- * A 64-bit number that is only compared or waited for: how long, from which index on. What is beyond 2^53 counts as the
- * highest number that is exact, which is farther than anything here ever gets.
+ * A 64-bit integer that is only used as a wait time or a minimum index. Values beyond 2^53 are clamped to the largest
+ * safe integer, which no real duration or index reaches.
  */
 export const capped: Kind<number> = {
   ...int,
@@ -84,7 +84,7 @@ function toSafe(value: number | bigint): number {
 
 declare global {
   interface JSON {
-    /** Text that JSON.stringify writes as it is (ECMAScript proposal, in V8 since 11.4). */
+    /** Text that JSON.stringify emits verbatim (ECMAScript proposal, in V8 since 11.4). */
     rawJSON?(text: string): unknown
   }
 }
@@ -94,7 +94,7 @@ export function rawJson(text: string): Json {
   return JSON.rawJSON === undefined ? Number(text) : JSON.rawJSON(text)
 }
 
-/** Bytes; base64 in JSON. Reading copies nothing: the view lives as long as the message. */
+/** Bytes, base64 in JSON. Decoding is zero-copy: the result is a view into the message. */
 export const bytes: Kind<Buffer | null> = {
   kindName: 'bytes',
   zero: () => null,

@@ -1,5 +1,5 @@
 /**
- * Points in time: RFC 3339 text here and in JSON, 15 bytes on the wire.
+ * Codec for timestamps: RFC 3339 text in memory and in JSON, 15 bytes on the wire.
  *
  * Source: docs/protocol/rpc.md §4.
  */
@@ -7,10 +7,10 @@ import { codecError } from './errors.ts'
 import { jsonType, type Kind } from './kind.ts'
 
 const EPOCH_OFFSET_S = 62_135_596_800n
-/** Go's zero time, as JSON shows it. */
+/** Go's zero time in its JSON form. */
 export const ZERO_TIME = '0001-01-01T00:00:00Z'
 
-/** A point in time as RFC 3339 text with up to nanoseconds, as JSON shows it; 15 bytes on the wire. */
+/** A timestamp as RFC 3339 text with up to nanosecond precision; 15 bytes on the wire. */
 export const time: Kind<string> = {
   kindName: 'time',
   zero: () => ZERO_TIME,
@@ -44,7 +44,7 @@ export function timeToBytes(text: string): Buffer {
   return out
 }
 
-/** The inverse of timeToBytes(); also takes the 16-byte form (version 2) of zones with seconds. */
+/** The inverse of timeToBytes(). Also accepts the 16-byte form (version 2), used for zone offsets with seconds. */
 export function timeFromBytes(raw: Uint8Array, offset = 0): string {
   const at = Buffer.from(raw.buffer, raw.byteOffset, raw.byteLength)
   const good = (at.length === 15 && at[0] === 1) || (at.length === 16 && at[0] === 2)

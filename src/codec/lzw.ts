@@ -1,8 +1,9 @@
 /**
- * LZW as gossip compresses with it: least significant bit first, 8-bit literals, clear 256, end 257, codes of 9 to 12 bits.
+ * LZW compression as used by gossip: least significant bit first, 8-bit literals, clear code 256, end code 257, codes
+ * of 9 to 12 bits.
  *
- * Reading is a must (peers compress every stream), writing saves bytes in datagrams. Both are pure; the size of what comes
- * out is bounded by the caller, because a few kilobytes can unfold into megabytes.
+ * Decompression is required because peers compress every stream; compression saves bytes in datagrams. Both are pure.
+ * The caller bounds the output size, because a few kilobytes can expand to megabytes.
  *
  * Source: docs/protocol/gossip.md §4.
  */
@@ -13,23 +14,25 @@ const MAX_CODE = 4095
 const MAX_WIDTH = 12
 const NO_CODE = -1
 
-/** Slots of the encoder's hash table: a power of two, four times the number of codes, so that runs stay short. */
+/**
+ * Size of the encoder's hash table: a power of two, four times the number of codes, so that probe sequences stay short.
+ */
 const TABLE_SLOTS = 16_384
 const TABLE_MASK = TABLE_SLOTS - 1
 const EMPTY = -1
 
-// Both tables are scratch space of one synchronous call; keeping them saves 64 KiB of allocation for each datagram.
+// Both tables are scratch space for one synchronous call. Reusing them saves a 64 KiB allocation per datagram.
 const tableKeys = new Int32Array(TABLE_SLOTS)
 const tableCodes = new Uint16Array(TABLE_SLOTS)
 
-/** Slot that holds `key`, or the free one where it belongs. */
+/** Returns the slot that holds `key`, or the free slot to insert it in. */
 function slotOf(key: number): number {
   let slot = (Math.imul(key, 0x9e3779b1) >>> 18) & TABLE_MASK
   while (tableKeys[slot] !== EMPTY && tableKeys[slot] !== key) slot = (slot + 1) & TABLE_MASK
   return slot
 }
 
-/** Compresses `bytes`. Never fails; the answer may be longer than the input (at most 1.5 times, plus 4 bytes). */
+/** Compresses `bytes`. Never fails, but the output may be longer than the input (at most 1.5 times, plus 4 bytes). */
 export function compressLzw(bytes: Uint8Array): Buffer {
   const out = Buffer.allocUnsafe(Math.ceil((bytes.length * MAX_WIDTH) / 8) + 8 + (bytes.length >> 9))
   let length = 0
@@ -48,7 +51,7 @@ export function compressLzw(bytes: Uint8Array): Buffer {
       bitCount -= 8
     }
   }
-  // Returns whether the table is still the same one, so that a new pair may be stored in it.
+  // Returns false if the table was cleared, in which case the new pair must not be stored.
   const advance = (): boolean => {
     highest++
     if (highest === overflow) {
@@ -91,14 +94,14 @@ export function compressLzw(bytes: Uint8Array): Buffer {
   return out.subarray(0, length)
 }
 
-// Where the string of each code stands in the output that is being written, and how long it is.
+// For each code, the offset and length of its string in the output so far.
 const stringAt = new Uint32Array(MAX_CODE + 1)
 const stringBytes = new Uint32Array(MAX_CODE + 1)
 
 /**
  * Decompresses to at most `maxBytes`.
  *
- * @returns undefined when the bytes are no complete LZW stream, or unfold to more than `maxBytes`
+ * @returns undefined if the input is not a complete LZW stream or expands to more than `maxBytes`
  */
 export function decompressLzw(bytes: Uint8Array, maxBytes: number): Buffer | undefined {
   let out = Buffer.allocUnsafe(Math.min(maxBytes, Math.max(64, bytes.length * 3)))
@@ -109,7 +112,7 @@ export function decompressLzw(bytes: Uint8Array, maxBytes: number): Buffer | und
   let width = 9
   let highest = END
   let overflow = 512
-  // The string written last: every new code stands for it and one more byte, which is the next one in the output.
+  // The last string written. Each new code represents this string plus the next output byte.
   let lastAt = NO_CODE
   let lastBytes = 0
 
@@ -147,7 +150,7 @@ export function decompressLzw(bytes: Uint8Array, maxBytes: number): Buffer | und
     lastAt = length
     lastBytes = count
     if (code < CLEAR) out[length++] = code
-    // Byte by byte: the string may run into the byte that is written right now.
+    // Copy byte by byte, because source and destination may overlap.
     else for (let from = stringAt[code]!, end = from + count; from < end; from++) out[length++] = out[from]!
 
     highest++

@@ -1,43 +1,43 @@
 /**
- * Reads the old msgpack dialect, as leniently as its peers do: see each method. Never believes a length before the bytes
- * are there.
+ * Decodes the legacy msgpack dialect, with the same leniency as Consul agents (see each method). A declared length is
+ * always checked against the available bytes.
  *
  * Source: docs/protocol/gossip.md §1.
  */
 import { codecError } from './errors.ts'
 import type { MsgpackValue } from './msgpack-value.ts'
 
-/** Deepest nesting that a reader follows. */
+/** Maximum nesting depth of a decoded value. */
 export const MAX_DEPTH = 64
 
 /**
- * What one message may be made into. A byte on the wire can stand for an empty record, which takes hundreds in memory, so
- * the length of a message says little of what it costs.
+ * Limits on what one message may decode to. One byte on the wire can encode an empty record that takes hundreds of
+ * bytes in memory, so message length alone does not bound the cost.
  */
 export interface MsgpackLimits {
-  /** Records, which are values with named fields, sent or not. */
+  /** Maximum number of records (structs), whether or not their fields were sent. */
   readonly records: number
-  /** Items of lists and entries of maps. */
+  /** Maximum number of list items and map entries. */
   readonly values: number
 }
 
-/** The limits for answers and for what is stored, which hold whole tables. */
+/** Limits for responses and stored data, which can contain whole tables. */
 export const MSGPACK_LIMITS: MsgpackLimits = { records: 1_000_000, values: 32_000_000 }
-/** The limits for requests, which anyone may send. The largest ones, config entries, have a few thousand records. */
+/** Limits for requests, which are untrusted. The largest requests, config entries, have a few thousand records. */
 export const MSGPACK_REQUEST_LIMITS: MsgpackLimits = { records: 16_384, values: 1_000_000 }
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
-/** Is told of a record in a list that could not be decoded, and why, where the rest of the list is still read. */
+/** Called with a list record that failed to decode and the error. Decoding continues with the next record. */
 export type OnUnreadable = (record: MsgpackValue, error: unknown) => void
 
-/** Reads values one after the other; every method throws a HanseError with a MSGPACK_ code on bad bytes. */
+/** Sequential msgpack decoder. On invalid input, every method throws a HanseError with a MSGPACK_ code. */
 export class MsgpackReader {
   readonly buffer: Buffer
   offset: number
   /**
-   * Told of each record of a list that cannot be read, with what can be read of it without its type; the rest of the list is
-   * still read. Unset: one such record makes the whole message unreadable.
+   * Called for each list record that fails to decode, with the record decoded without its schema; decoding then
+   * continues. If unset, one bad record fails the whole message.
    */
   onUnreadable: OnUnreadable | undefined
   readonly #limits: MsgpackLimits
@@ -50,18 +50,18 @@ export class MsgpackReader {
     this.offset = offset
   }
 
-  /** A reader of the msgpack that the next byte string holds, with the limits of this one. */
+  /** Returns a reader for the msgpack embedded in the next byte string, with the same limits. */
   within(): MsgpackReader {
     const inner = new MsgpackReader(this.raw(), 0, this.#limits)
     inner.onUnreadable = this.onUnreadable
     return inner
   }
 
-  /** Reads `count` items. @param untyped - reads an item that `read` cannot */
+  /** Reads `count` items. @param untyped - fallback that reads an item when `read` fails */
   items<T>(count: number, read: () => T, untyped: () => MsgpackValue = () => this.value()): T[] {
     const out: T[] = []
     const { onUnreadable } = this
-    // Within an item nothing is passed over: a record without one of its parts is another record.
+    // Skip nothing inside an item: dropping part of a record would change its meaning.
     this.onUnreadable = undefined
     for (let left = count; left > 0; left--) {
       const at = this.offset
@@ -81,7 +81,7 @@ export class MsgpackReader {
     return this.buffer.length - this.offset
   }
 
-  /** The next byte, not consumed. */
+  /** Returns the next byte without consuming it. */
   peek(): number {
     const code = this.buffer[this.offset]
     if (code === undefined) throw codecError('MSGPACK_TRUNCATED', { offset: this.offset })
@@ -99,7 +99,7 @@ export class MsgpackReader {
     throw codecError('MSGPACK_TYPE', { wanted, got: this.buffer[at]!.toString(16).padStart(2, '0'), offset: at })
   }
 
-  /** Counts a record that is going to be made. */
+  /** Counts a record against the limit, before it is allocated. */
   record(): void {
     if (++this.#records > this.#limits.records) this.#tooMany('number of records', this.#limits.records)
   }
@@ -115,7 +115,7 @@ export class MsgpackReader {
     return true
   }
 
-  /** true and false, and the integers 0 and 1. */
+  /** Reads true or false. Also accepts the integers 0 and 1. */
   bool(): boolean {
     const at = this.#take(1)
     const code = this.buffer[at]!
@@ -124,7 +124,7 @@ export class MsgpackReader {
     return this.#wrong('a bool', at)
   }
 
-  /** Any integer form; a bigint beyond 2^53. */
+  /** Reads an integer of any width. Returns a bigint beyond 2^53. */
   integer(): number | bigint {
     const at = this.#take(1)
     const code = this.buffer[at]!
@@ -152,7 +152,7 @@ export class MsgpackReader {
     }
   }
 
-  /** An integer as a number; 64-bit values beyond 2^53 are refused (use `integer()` where they may occur). */
+  /** Reads an integer as a number and rejects values beyond 2^53. Use `integer()` where such values can occur. */
   int(): number {
     const at = this.offset
     const value = this.integer()
@@ -160,14 +160,14 @@ export class MsgpackReader {
     return value
   }
 
-  /** An integer that is not negative. */
+  /** Reads a non-negative integer. */
   uint(): number {
     const at = this.offset
     const value = this.int()
     return value < 0 ? this.#wrong('an unsigned integer', at) : value
   }
 
-  /** A float of either width, or an integer. */
+  /** Reads a float of either width, or an integer. */
   float(): number {
     const at = this.offset
     const code = this.peek()
@@ -193,15 +193,15 @@ export class MsgpackReader {
     return true
   }
 
-  /** A string: raw forms and str8, never bin. */
+  /** Reads a string. Accepts raw forms and str8, but not bin. */
   string(): string {
     const length = this.#rawLength(false)
     const at = this.#take(length)
-    // Most texts of a record are empty.
+    // Most strings in a record are empty.
     return length === 0 ? '' : this.buffer.toString('utf8', at, at + length)
   }
 
-  /** A byte string (a view, not a copy): raw forms, str8 and bin. */
+  /** Reads a byte string as a view, without copying. Accepts raw forms, str8 and bin. */
   raw(): Buffer {
     const length = this.#rawLength(true)
     const at = this.#take(length)
@@ -218,7 +218,9 @@ export class MsgpackReader {
     return this.#wrong(binAllowed ? 'bytes' : 'a string', at)
   }
 
-  /** The length of an array; a length that cannot fit in what is left is refused before anything is allocated. */
+  /**
+   * Reads an array length. A length that cannot fit in the remaining bytes is rejected before anything is allocated.
+   */
   arrayHeader(): number {
     const at = this.#take(1)
     const code = this.buffer[at]!
@@ -247,7 +249,7 @@ export class MsgpackReader {
     return count
   }
 
-  /** Steps over one value of any kind without building it. */
+  /** Skips one value of any type without decoding it. */
   skip(): void {
     let pending = 1
     while (pending > 0) {
@@ -255,7 +257,7 @@ export class MsgpackReader {
     }
   }
 
-  /** Consumes one scalar or the header of a container and says how many values follow inside. */
+  /** Consumes one scalar or container header and returns the number of nested values that follow. */
   #skipHead(): number {
     const at = this.offset
     const code = this.peek()
@@ -276,7 +278,7 @@ export class MsgpackReader {
     return this.#wrong('a value', at)
   }
 
-  /** One value without a schema. Raw strings that are valid UTF-8 become text, others stay bytes. */
+  /** Reads one value without a schema. Raw strings become text if they are valid UTF-8, and stay bytes otherwise. */
   value(depth = 0): MsgpackValue {
     if (depth > MAX_DEPTH) throw codecError('MSGPACK_LIMIT', { what: 'depth', limit: MAX_DEPTH, offset: this.offset })
     const code = this.peek()
@@ -310,7 +312,7 @@ export class MsgpackReader {
   }
 }
 
-/** Bytes after the code, for ca..d3: float32, float64, u8..u64, i8..i64. */
+/** Payload sizes for the codes ca..d3: float32, float64, u8..u64, i8..i64. */
 const SCALAR_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
 
 function narrow(value: bigint): number | bigint {

@@ -1,9 +1,9 @@
 /**
- * Values without a schema, and how they are written.
+ * The type of schemaless msgpack values, and their encoder.
  */
 import type { MsgpackWriter } from './msgpack-writer.ts'
 
-/** What a value without a schema decodes to: raw strings become text, as the peer's untyped decoding does. */
+/** A value decoded without a schema. Raw strings become text, as in Consul's untyped decoding. */
 export type MsgpackValue =
   | null
   | boolean
@@ -14,7 +14,7 @@ export type MsgpackValue =
   | readonly MsgpackValue[]
   | { readonly [key: string]: MsgpackValue }
 
-/** Writes a value without a schema, map keys sorted as we always write them. Numbers that are no integers are floats. */
+/** Encodes a value without a schema. Map keys are sorted, and non-integer numbers become floats. */
 export function writeValue(writer: MsgpackWriter, value: MsgpackValue): void {
   if (value === null) writer.nil()
   else if (typeof value === 'boolean') writer.bool(value)

@@ -1,26 +1,26 @@
 /**
- * Writes the old msgpack dialect of memberlist, Serf and the server RPC.
+ * Encodes the legacy msgpack dialect used by memberlist, Serf and server RPC.
  *
- * It differs from today's msgpack in what it writes: strings and byte strings alike are raw (a0.., da, db), never str8
- * (d9) or bin (c4..c6); the peers drop packets that hold those. Readers are more lenient (msgpack-reader.ts).
- * Values are typed by the schema that reads them (schema.ts), not by guessing.
+ * Unlike current msgpack, both strings and byte strings are encoded as raw (a0.., da, db), never as str8 (d9) or bin
+ * (c4..c6), because peers drop packets that contain those types. The decoder is more lenient (msgpack-reader.ts). A
+ * value's type comes from the schema that decodes it (schema.ts).
  *
  * Source: docs/protocol/gossip.md §1, docs/protocol/rpc.md §4.
  */
 
 import { giveBackScratch, largerScratch, NO_SCRATCH, takeScratch } from './scratch.ts'
 
-/** The longest text whose header is one byte. */
+/** Maximum length of a string with a one-byte header. */
 const MAX_SHORT = 31
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
-/** A growing buffer that is written front to back. */
+/** Appends msgpack values to a growing buffer. */
 export class MsgpackWriter {
   #buffer = takeScratch()
   #length = 0
 
-  /** The bytes written, in a buffer of their own; write no more afterwards. */
+  /** Returns a copy of the written bytes. The writer must not be used afterwards. */
   finish(): Buffer {
     const written = giveBackScratch(this.#buffer, this.#length)
     this.#buffer = NO_SCRATCH
@@ -49,7 +49,7 @@ export class MsgpackWriter {
     this.#byte(value ? 0xc3 : 0xc2)
   }
 
-  /** An integer in its shortest form; a bigint for the values above 2^53 (`Hash`). */
+  /** Writes an integer in its shortest form. Pass a bigint for values above 2^53 (`Hash`). */
   int(value: number | bigint): void {
     if (typeof value === 'bigint') {
       if (value >= -MAX_SAFE && value <= MAX_SAFE) this.int(Number(value))
@@ -114,7 +114,7 @@ export class MsgpackWriter {
     this.#buffer.write(value, at)
   }
 
-  /** Most text is short and ASCII, and calling out of JavaScript costs more than writing that. */
+  /** Fast path: most strings are short ASCII, and a native call costs more than writing them in JavaScript. */
   #shortAscii(value: string): boolean {
     const { length } = value
     const at = this.#reserve(length + 1)
@@ -131,7 +131,7 @@ export class MsgpackWriter {
     return true
   }
 
-  /** A few bytes of msgpack, as they are: the name of a field. */
+  /** Appends a few bytes of pre-encoded msgpack, such as a field name. */
   short(encoded: Uint8Array): void {
     const at = this.#reserve(encoded.length)
     const buffer = this.#buffer
@@ -143,7 +143,7 @@ export class MsgpackWriter {
     this.append(value)
   }
 
-  /** Bytes that are msgpack already, as they are. */
+  /** Appends pre-encoded msgpack. */
   append(encoded: Uint8Array): void {
     const at = this.#reserve(encoded.length)
     this.#buffer.set(encoded, at)

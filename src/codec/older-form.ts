@@ -1,21 +1,25 @@
 /**
- * Lists that say more than earlier releases and Consul understand, told in two forms.
+ * Backward-compatible encoding of lists that carry fields unknown to earlier releases and to Consul.
  *
- * A reader that does not know a field skips it, and would take what is said of some for said of all. So the field that every
- * reader knows has a form that is safe to take as it stands, and a field beside it, which older readers skip, has all that was said.
+ * An older decoder skips unknown fields, so it would apply a rule meant for some callers to all of them. The well-known
+ * field therefore carries a conservative version that is safe on its own, and an extra field, which older decoders
+ * skip, carries the full list.
  */
 import { jsonOmitEmpty, type Struct, struct, wireOmitEmpty } from './schema.ts'
 
 export interface OlderForm<T> {
-  /** The field that every reader knows. */
+  /** The field that all versions decode. */
   readonly field: keyof T & string
-  /** The name of the field that has all of it. */
+  /** The name of the extra field that carries the full list. */
   readonly beside: string
-  /** What an older reader is told; undefined where it understands the value as it is. */
+  /** Returns the version for older decoders, or undefined if they understand the value as it is. */
   told(value: T): T | undefined
 }
 
-/** A type that is written in both forms where it has to be, as bytes and as JSON; what is read is always the whole. */
+/**
+ * Wraps a struct so that it is encoded in both forms when necessary, in msgpack and in JSON. Decoding always yields the
+ * full value.
+ */
 export function withOlderForm<T extends object>(plain: Struct<T>, { field, beside, told }: OlderForm<T>): Struct<T> {
   const kind = plain.fields[field]!
   const both = struct(plain.kindName, { ...plain.fields, [beside]: wireOmitEmpty(jsonOmitEmpty(kind)) })
@@ -39,19 +43,19 @@ export function withOlderForm<T extends object>(plain: Struct<T>, { field, besid
 }
 
 export interface Denial<T> {
-  /** The datacenter whose callers an item is about; empty for those of all. */
+  /** Returns the caller datacenter that an item is restricted to, or empty for all datacenters. */
   datacenterOf(item: T): string
-  /** What items about the same callers have in common, whatever their datacenter. */
+  /** Returns a key that identifies an item's callers, ignoring their datacenter. */
   callersOf(item: T): string
-  /** The item as one that denies these callers, in all datacenters. */
+  /** Returns a version of the item that denies its callers in all datacenters. */
   denied(item: T): T
 }
 
 /**
- * Rules about callers as a reader may take them that does not know callers' datacenters: whom one of the rules names with a
- * datacenter is denied, once, and everywhere.
+ * Downgrades caller rules for a decoder that does not know caller datacenters. Any caller that has a
+ * datacenter-specific rule gets a single deny rule for all datacenters.
  *
- * @returns undefined where no rule names a datacenter
+ * @returns undefined if no rule specifies a datacenter
  */
 export function withoutDatacenters<T>(
   items: readonly (T | null)[] | null,

@@ -6,7 +6,7 @@ import { meteredMatcher } from './bexpr-regex.ts'
 import { FilterWork } from './bexpr-work.ts'
 import { parseRegex, type RegexLimits, RegexProblem } from './re2-parse.ts'
 
-/** With its default of 8 MiB, C++ RE2 gives up at about 700,000 instructions. */
+/** With its default memory limit of 8 MiB, C++ RE2 fails at about 700,000 instructions. */
 const LIMITS: RegexLimits = { characters: 16_384, states: 50_000, byteStates: 650_000 }
 
 /** Unicode classes of re2js that C++ RE2 lacks: properties, and scripts that are newer than its tables. */
@@ -22,7 +22,7 @@ const MAX_BYTE = 0xff
 /**
  * Checks that every supported Envoy and the built-in sidecar can compile a pattern.
  *
- * @param work - is charged for the check; pass the same one to bound the work on many patterns
+ * @param work - budget charged for the check; share one budget to bound the work across many patterns
  * @throws RegexProblem
  */
 export function checkProxyRegex(pattern: string, work = new FilterWork()): void {
@@ -33,14 +33,15 @@ export function checkProxyRegex(pattern: string, work = new FilterWork()): void 
       throw new RegexProblem(`invalid escape sequence, Envoy matches bytes: \`${sequence}\``)
     }
   }
-  // Newer Envoys read the pattern as Latin-1, and C++ RE2 applies its limit on nested counts below `{0}` too.
+  // Newer Envoy versions read the pattern as Latin-1, and C++ RE2 applies its limit on nested repetition counts inside
+  // `{0}` too.
   const strictest = Buffer.from(pattern)
     .toString('latin1')
     .replace(/(?<!\\x)\{0(?:,0)?\}/g, '{1}')
   if (strictest !== pattern) parseRegex(strictest, { limits: { ...LIMITS, characters: strictest.length }, work })
 }
 
-/** Bytes of DFA states that one cached pattern may hold. */
+/** Maximum bytes of DFA states per cached pattern. */
 const DFA_CACHE_BYTES = 1024 * 1024
 const MAX_CACHED_PATTERNS = 128
 const MAX_CACHED_STATES = 200_000
@@ -50,13 +51,13 @@ interface CachedRegex {
   readonly states: number
 }
 
-/** Least recently used first. */
+/** LRU cache, least recently used first. */
 const cache = new Map<string, CachedRegex>()
 let cachedStates = 0
 
 /**
- * Whether a pattern matches a text from start to end. Compiled patterns are cached, since a proxy matches the same few
- * against every request.
+ * Whether a pattern matches the entire text. Compiled patterns are cached, because a proxy matches the same few against
+ * every request.
  *
  * @throws RegexProblem
  * @throws HanseError FILTER_TOO_COSTLY

@@ -1,5 +1,5 @@
 /**
- * The re2js package as a file of its own in the release, so that a process loads it with its first regular expression
- * (re2-parse.ts) and not at its start.
+ * Re-exports re2js as a separate file of the release, so that it is loaded lazily with the first regular expression
+ * (re2-parse.ts) instead of at startup.
  */
 export { RE2JS, RE2JSSyntaxException, RE2Set } from 're2js'

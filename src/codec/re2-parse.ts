@@ -8,7 +8,7 @@ import { onFirstUse } from '#base'
 import type { FilterWork } from './bexpr-work.ts'
 import type * as Engine from './re2-engine.ts'
 
-/** A pattern that cannot be compiled; the text is RE2's: ``missing closing ]: `[a` ``. */
+/** A pattern that cannot be compiled. The message is RE2's: ``missing closing ]: `[a` ``. */
 export class RegexProblem extends Error {}
 
 /** re2js, loaded synchronously at the first call. */
@@ -18,7 +18,7 @@ export const re2 = onFirstUse((): typeof Engine =>
 
 /** The size of a pattern after `{n,m}` is expanded. */
 export interface RegexSize {
-  /** Instructions of re2js, where a character class is one. */
+  /** Number of re2js instructions. A character class counts as one. */
   readonly states: number
   /** An upper estimate of the instructions of C++ RE2, which compiles a character class to ranges of UTF-8 bytes. */
   readonly byteStates: number
@@ -29,7 +29,7 @@ export interface RegexLimits extends RegexSize {
   readonly characters: number
 }
 
-/** A pattern that is parsed and within its limits. */
+/** A parsed pattern that is within its limits. */
 export interface ParsedRegex extends RegexSize {
   /** Holds this one pattern. A set, unlike `RE2JS`, parses without compiling and matches with the DFA alone. */
   readonly set: Engine.RE2Set
@@ -37,11 +37,11 @@ export interface ParsedRegex extends RegexSize {
 
 interface ParseOptions {
   readonly limits: RegexLimits
-  /** Is charged for parsing and compiling. */
+  /** Budget charged for parsing and compiling. */
   readonly work: FilterWork
-  /** Whether the pattern must match a text from start to end. */
+  /** Whether the pattern must match the entire text. */
   readonly whole?: boolean
-  /** Bytes for the cache of DFA states. */
+  /** Size of the DFA state cache in bytes. */
   readonly cacheBytes?: number
 }
 
@@ -65,12 +65,12 @@ export function parseRegex(pattern: string, { limits, work, whole = false, cache
 
 const STEPS_PER_PATTERN = 500
 const STEPS_PER_CHARACTER = 30
-/** The parser searches the rest of the pattern at some characters. */
+/** At some characters the parser scans the rest of the pattern. */
 const SEARCHED_CHARACTERS_PER_STEP = 100
 const STEPS_PER_UNICODE_CLASS = 10_000
 const STEPS_PER_REPETITION = 100
 const STEPS_PER_FOLDED_CHARACTER = 4
-/** The last code point that has another case. */
+/** The highest code point with a case mapping. */
 const MAX_FOLDED = 0x1e943
 
 /**
@@ -93,7 +93,7 @@ function parseSteps(pattern: string): number {
 interface SyntaxNode {
   readonly op: number
   readonly subs: readonly SyntaxNode[]
-  /** The characters of a literal, or the first and last of each range of a class. */
+  /** The characters of a literal, or the bounds of each range in a class. */
   readonly runes: ArrayLike<number>
 }
 
@@ -128,7 +128,7 @@ function ownSize({ op, subs, runes }: SyntaxNode): RegexSize {
   return { states, byteStates: states }
 }
 
-/** A byte range and a branch for each range, and again for each UTF-8 prefix that it starts or crosses. */
+/** Counts a byte range and a branch per range, plus more for each UTF-8 prefix that the range starts or crosses. */
 function classByteStates(ranges: ArrayLike<number>): number {
   let states = 1
   for (let at = 0; at < ranges.length; at += 2) {

@@ -1,22 +1,22 @@
 /**
- * What the groups of an RE2 pattern matched: the leftmost match, and of these the one that RE2 prefers.
+ * Capture groups of an RE2 pattern, with RE2's leftmost-first match semantics.
  *
- * Capturing cannot use the DFA, so the work is bounded by the sizes of pattern and text.
+ * Capturing cannot use the DFA, so the work is bounded by limiting the size of both pattern and text.
  */
 import { FILTER_REGEX_LIMITS } from './bexpr-regex.ts'
 import { FilterWork } from './bexpr-work.ts'
 import { parseRegex, re2 } from './re2-parse.ts'
 
-/** Most states of such a pattern: each may carry its own captures over each character. */
+/** Maximum states of a capturing pattern. Each state may carry its own captures across each character. */
 export const MAX_GROUP_STATES = 1000
-/** Longest text that is matched, in characters. */
+/** Maximum length of a matched text, in characters. */
 export const MAX_GROUP_TEXT = 1024
 
 /**
- * Compiles a pattern.
+ * Compiles a pattern with capture groups.
  *
- * @returns the texts of the whole match and of each group, empty where one took no part; undefined where nothing matches
- *   or the text is longer than MAX_GROUP_TEXT
+ * @returns a function that returns the full match and each group (empty if the group did not participate), or undefined
+ *   if nothing matches or the text is longer than MAX_GROUP_TEXT
  * @throws RegexProblem
  */
 export function compileGroups(pattern: string): (text: string) => readonly string[] | undefined {

@@ -1,10 +1,10 @@
 /**
- * One schema per type: its fields, how each is written on the wire and in JSON, and when it is left out.
+ * Struct schemas: the fields of a type, how each is encoded in msgpack and JSON, and when it is omitted.
  *
- * The msgpack codec, the JSON codec and the TypeScript type are derived from it, so that a shape is written down once.
- * Fields are declared in the order in which Consul's JSON shows them; on the wire they are sorted by name, as its
- * peers write them. What a peer may send as nil (lists, maps, byte strings, pointers) is `null` here, because nil and
- * empty are different bytes and different JSON.
+ * The msgpack codec, the JSON codec and the TypeScript type are all derived from one schema. Fields are declared in the
+ * order of Consul's JSON; on the wire they are sorted by name, as Consul agents send them. Anything that a peer may
+ * send as nil (lists, maps, byte strings, pointers) is `null` here, because nil and empty encode differently in both
+ * msgpack and JSON.
  *
  * Source: docs/protocol/gossip.md §1 (reading rules), docs/protocol/rpc.md §4.
  */
@@ -24,15 +24,15 @@ function withTraits<T>(kind: Kind<T>, traits: FieldTraits): Kind<T> {
   return { ...kind, traits: { ...kind.traits, ...traits } }
 }
 
-/** A field that is not sent when empty. */
+/** Omits a field from msgpack when it is empty. */
 export const wireOmitEmpty = <T>(kind: Kind<T>): Kind<T> => withTraits(kind, { wireOmitEmpty: true })
-/** A field that JSON leaves out when empty. */
+/** Omits a field from JSON when it is empty. */
 export const jsonOmitEmpty = <T>(kind: Kind<T>): Kind<T> => withTraits(kind, { jsonOmitEmpty: true })
-/** A field that JSON calls otherwise. */
+/** Gives a field a different name in JSON. */
 export const jsonName = <T>(name: string, kind: Kind<T>): Kind<T> => withTraits(kind, { jsonName: name })
-/** A field of the wire that JSON never shows. */
+/** Marks a field that appears only in msgpack. */
 export const wireOnly = <T>(kind: Kind<T>): Kind<T> => withTraits(kind, { json: false })
-/** A field of JSON that never travels. */
+/** Marks a field that appears only in JSON. */
 export const jsonOnly = <T>(kind: Kind<T>): Kind<T> => withTraits(kind, { wire: false })
 
 const mayBeLeftOut = (kind: Kind<unknown>): boolean => kind.traits?.wireOmitEmpty === true
@@ -47,16 +47,16 @@ type Fields = Readonly<Record<string, Kind<unknown>>>
 /** The object type that a set of fields describes. */
 export type Shape<F> = { readonly [K in keyof F]: F[K] extends Kind<infer T> ? T : never }
 
-/** The schema of an object; `of()` makes one, with zero values for what is not given. */
+/** The schema of an object. `of()` creates an instance, with zero values for omitted fields. */
 export interface Struct<T> extends Kind<T> {
   readonly fields: Readonly<Record<string, Kind<unknown>>>
   of(given?: Partial<T>): T
 }
 
 /**
- * How a type's fields stand on the wire: in the order of their names.
+ * Computes a struct's msgpack layout: its fields sorted by name.
  *
- * @param zeros - what they are in a record that says nothing
+ * @param zeros - the zero value of each field
  */
 function wireForm(fields: Fields, zeros: Readonly<Record<string, unknown>>) {
   const all = Object.entries(fields)
@@ -75,7 +75,7 @@ function wireForm(fields: Fields, zeros: Readonly<Record<string, unknown>>) {
   return { all, byName, alwaysSent: all.every(({ optional }) => !optional) }
 }
 
-/** How a type's fields stand in JSON: in the order of their declaration, found without regard to case. */
+/** Computes a struct's JSON layout: its fields in declaration order, with case-insensitive lookup. */
 function jsonForm(fields: Fields) {
   const all = Object.entries(fields)
     .filter(([, kind]) => kind.traits?.json !== false)
@@ -83,24 +83,24 @@ function jsonForm(fields: Fields) {
   return { all, byName: new Map(all.map((entry) => [entry.name.toLowerCase(), entry])) }
 }
 
-/** Declares a type. Fields in JSON order; on the wire they are sorted by name. */
+/** Declares a struct. List the fields in JSON order; on the wire they are sorted by name. */
 export function struct<F extends Fields>(name: string, declared: F): Struct<Shape<F>> {
   type T = Shape<F>
-  // A field's kind is looked up by the field's own name, so value and kind always belong together.
+  // A field's kind is looked up by field name, so value and kind always match.
   const fields: Fields = declared
   const entries = Object.entries(fields)
-  // Copied for each record, which is quicker than to build it. What it holds is shared by all of them, so nothing may change it.
+  // Copying a template is faster than building each record. All records share its values, so they must not be mutated.
   const template = onFirstUse(() => {
     const values = Object.fromEntries(entries.map(([field, kind]) => [field, Object.freeze(kind.zero())]))
-    // A copy: V8 keeps an object that was built key by key as a dictionary, which is a hundred times slower to copy.
+    // Copy it: V8 stores an object built key by key in dictionary mode, which is a hundred times slower to copy.
     return { ...values }
   })
-  // A program declares hundreds of types and uses a few of them.
+  // Lazy, because a process declares hundreds of types and uses only a few.
   const wire = onFirstUse(() => wireForm(fields, template()))
   const json = onFirstUse(() => jsonForm(fields))
 
   const typed = (record: Record<string, unknown>): T => record as T
-  // Not `{ ...template() }`: all types share this line, and V8 spreads quickly only where it has seen one type.
+  // Not `{ ...template() }`: all types share this call site, and V8's spread is fast only when monomorphic.
   const begun = (): Record<string, unknown> => Object.assign({}, template())
   const untyped = (value: T): Readonly<Record<string, unknown>> => value as Readonly<Record<string, unknown>>
 
@@ -133,12 +133,13 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
       const { all, byName } = wire()
       let expected = 0
       for (let i = 0; i < count; i++) {
-        // Peers write the fields in this order, so a name is mostly compared as bytes and not decoded.
+        // Peers write fields in this order, so a name can usually be compared as bytes without being decoded.
         const next = all[expected]
         const entry = next !== undefined && reader.short(next.name) ? next : byName.get(reader.string())
         if (entry === undefined) reader.skip()
         else {
-          // Most fields say nothing, as the record does from the beginning; but not one that may have come before.
+          // Most fields have their zero value, which the record already holds. This does not apply to a field that may
+          // be a duplicate.
           const isEmpty = entry.place >= expected && reader.short(entry.empty)
           if (!isEmpty) out[entry.field] = entry.kind.read(reader, depth + 1)
           expected = Math.max(expected, entry.place + 1)
@@ -170,7 +171,7 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
   }
 }
 
-/** A kind with other JSON than its own; the wire form stays. */
+/** Overrides a kind's JSON encoding and leaves its msgpack encoding unchanged. */
 export function withJson<T>(
   kind: Kind<T>,
   json: { toJson: (value: T) => Json; fromJson: (json: unknown, path: string, options: JsonReadOptions) => T },
@@ -178,7 +179,7 @@ export function withJson<T>(
   return { ...kind, ...json }
 }
 
-/** The bytes of one value. */
+/** Encodes one value as msgpack. */
 export function encode<T>(kind: Kind<T>, value: T): Buffer {
   const writer = new MsgpackWriter()
   kind.write(writer, value)
@@ -186,9 +187,9 @@ export function encode<T>(kind: Kind<T>, value: T): Buffer {
 }
 
 /**
- * One value from the front of `encoded`; bytes behind it are left alone.
+ * Decodes one value from the start of `encoded` and ignores trailing bytes.
  *
- * @param onUnreadable - as of MsgpackReader
+ * @param onUnreadable - see MsgpackReader
  */
 export function decode<T>(kind: Kind<T>, encoded: Uint8Array, limits?: MsgpackLimits, onUnreadable?: OnUnreadable): T {
   const reader = new MsgpackReader(encoded, 0, limits)
@@ -196,7 +197,7 @@ export function decode<T>(kind: Kind<T>, encoded: Uint8Array, limits?: MsgpackLi
   return kind.read(reader, 0)
 }
 
-/** The next value of a reader. */
+/** Decodes the next value from a reader. */
 export function decodeFrom<T>(kind: Kind<T>, reader: MsgpackReader): T {
   return kind.read(reader, 0)
 }

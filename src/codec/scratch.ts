@@ -1,31 +1,34 @@
 /**
- * The buffer that messages are written in: one is kept from message to message, because to make and to fill new ones
- * costs more than what is written into them. What is finished is copied out.
+ * A reusable scratch buffer for encoding messages. Allocating a buffer per message costs more than the encoding itself,
+ * so one buffer is reused and each finished message is copied out.
  */
 
-/** Room for a first message. */
+/** Initial buffer size. */
 const FIRST_BYTES = 4_096
-/** The largest buffer that is kept for the next message. */
+/** Maximum size of a buffer that is retained for reuse. */
 const MAX_KEPT_BYTES = 262_144
 
 /** Undefined while a message is being written. */
 let kept: Buffer | undefined
 
-/** A buffer to write in; it may hold bytes of earlier messages. */
+/** Returns a buffer to write to. It may contain bytes of earlier messages. */
 export function takeScratch(): Buffer {
   const buffer = kept ?? Buffer.allocUnsafeSlow(FIRST_BYTES)
   kept = undefined
   return buffer
 }
 
-/** A buffer with room for `needed` bytes that begins with the first `length` bytes of this one. */
+/** Returns a buffer of at least `needed` bytes that starts with the first `length` bytes of `buffer`. */
 export function largerScratch(buffer: Buffer, length: number, needed: number): Buffer {
   const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * buffer.length))
   buffer.copy(larger, 0, 0, length)
   return larger
 }
 
-/** Copies the first `length` bytes out. The caller must not write any more: the next message uses the same buffer. */
+/**
+ * Copies out the first `length` bytes and releases the buffer. The caller must stop writing, because the next message
+ * reuses it.
+ */
 export function giveBackScratch(buffer: Buffer, length: number): Buffer {
   const written = Buffer.allocUnsafe(length)
   buffer.copy(written, 0, 0, length)
@@ -33,5 +36,5 @@ export function giveBackScratch(buffer: Buffer, length: number): Buffer {
   return written
 }
 
-/** What a writer holds that has given its scratch back. */
+/** Placeholder for a writer that has released its scratch buffer. */
 export const NO_SCRATCH: Buffer = Buffer.alloc(0)

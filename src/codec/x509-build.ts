@@ -1,9 +1,8 @@
 /**
- * The parts that certificates and certificate requests are put together from: names, extensions, key identifiers,
- * signatures, PEM.
+ * Building blocks for certificates and CSRs: names, extensions, key identifiers, signatures and PEM.
  *
- * Pure but for the signature itself. Which parts a certificate has is decided by those who issue it (x509.ts for TLS
- * identities, x509-issue.ts for the mesh).
+ * Pure except for signing. The issuer decides what a certificate contains (x509.ts for TLS identities, x509-issue.ts
+ * for the mesh).
  *
  * Source: RFC 5280 §4, RFC 7468.
  */
@@ -36,10 +35,10 @@ export const OID = {
   extensionRequest: '1.2.840.113549.1.9.14',
 } as const
 
-/** The hash that a signature is made over. */
+/** The hash algorithm of a signature. */
 export type SignatureDigest = 'sha256' | 'sha384' | 'sha512'
 
-/** Signature algorithms by kind of key and digest; requests and certificates use no other. */
+/** The supported signature algorithms, by key type and digest. */
 export const SIGNATURE_OID = {
   ec: { sha256: '1.2.840.10045.4.3.2', sha384: '1.2.840.10045.4.3.3', sha512: '1.2.840.10045.4.3.4' },
   rsa: { sha256: '1.2.840.113549.1.1.11', sha384: '1.2.840.113549.1.1.12', sha512: '1.2.840.113549.1.1.13' },
@@ -48,7 +47,7 @@ export const SIGNATURE_OID = {
 /** Tags of the alternative names of RFC 5280 §4.2.1.6. */
 export const NAME_TAG = { dns: 0x82, uri: 0x86, ip: 0x87 } as const
 
-/** A Name without any part, as leafs and intermediates of the mesh have it. */
+/** An empty Name, the subject of the mesh's leaf and intermediate certificates. */
 export const EMPTY_NAME = derSequence()
 
 /** A Name with only a common name. The mesh writes it as PrintableString, the TLS tools as UTF8String. */
@@ -57,44 +56,49 @@ export function distinguishedName(commonName: string, tag: number = DER_TAG.utf8
   return derSequence(derValue(DER_TAG.set, pair))
 }
 
-/** Writes an extension; whoever does not know a critical one has to refuse the certificate. */
+/** Encodes an extension. A verifier must reject a certificate with a critical extension that it does not recognize. */
 export function extension(oid: string, critical: boolean, value: Buffer): Buffer {
   const wrapped = derValue(DER_TAG.octetString, value)
   return critical ? derSequence(derOid(oid), derBoolean(true), wrapped) : derSequence(derOid(oid), wrapped)
 }
 
 /**
- * A name that may stand in a certificate.
+ * Validates and encodes a name for use in a certificate.
  *
  * @throws X509_BAD_ARGUMENT
  */
 export function asciiName(argument: string, value: string): Buffer {
   if (!/^[\x21-\x7e]+$/.test(value)) {
-    throw x509Error('X509_BAD_ARGUMENT', { argument, value, reason: 'names are made of printable ASCII characters' })
+    throw x509Error('X509_BAD_ARGUMENT', {
+      argument,
+      value,
+      reason: 'names must consist of printable ASCII characters',
+    })
   }
   return Buffer.from(value, 'latin1')
 }
 
-/** The names that a certificate is for, beside its subject. */
+/** A certificate's subject alternative names (SANs). */
 export interface AlternativeNames {
   readonly dnsNames?: readonly string[]
   readonly ipAddresses?: readonly string[]
   readonly uris?: readonly string[]
 }
 
-/** The value of a subjectAltName extension; undefined without names. */
+/** Encodes the value of a subjectAltName extension. Returns undefined if there are no names. */
 export function alternativeNames(options: AlternativeNames): Buffer | undefined {
   const names = (options.dnsNames ?? []).map((dns) => derValue(NAME_TAG.dns, asciiName('DNS name', dns)))
   for (const uri of options.uris ?? []) names.push(derValue(NAME_TAG.uri, asciiName('URI', uri)))
   for (const ip of options.ipAddresses ?? []) {
     const bytes = ipToBytes(ip)
-    if (!bytes) throw x509Error('X509_BAD_ARGUMENT', { argument: 'IP address', value: ip, reason: 'it is none' })
+    if (!bytes)
+      throw x509Error('X509_BAD_ARGUMENT', { argument: 'IP address', value: ip, reason: 'not a valid IP address' })
     names.push(derValue(NAME_TAG.ip, bytes))
   }
   return names.length === 0 ? undefined : derSequence(...names)
 }
 
-/** SHA-256 of the public key's bits, as the peers' tools make key identifiers. */
+/** SHA-256 of the public key bits, matching the key identifiers of Consul's TLS tools. */
 export function keyIdentifier(publicKey: KeyObject): Buffer {
   const spki = derItems(publicKey.export({ type: 'spki', format: 'der' }))[0]
   const bits = spki && derItems(spki.content)[1]
@@ -103,12 +107,12 @@ export function keyIdentifier(publicKey: KeyObject): Buffer {
     .digest()
 }
 
-/** Names the key of the certificate itself. */
+/** Encodes the extension that identifies the certificate's own key. */
 export function subjectKeyIdExtension(id: Buffer): Buffer {
   return extension(OID.subjectKeyId, false, derValue(DER_TAG.octetString, id))
 }
 
-/** Names the key that signs the certificate. */
+/** Encodes the extension that identifies the issuer's key. */
 export function authorityKeyIdExtension(id: Buffer): Buffer {
   return extension(OID.authorityKeyId, false, derSequence(derValue(0x80, id)))
 }
@@ -122,25 +126,27 @@ export function pemText(label: string, der: Uint8Array): string {
   return `-----BEGIN ${label}-----\n${lines.join('\n')}\n-----END ${label}-----\n`
 }
 
-/** The AlgorithmIdentifier for a signature by that kind of key. */
+/** The signature AlgorithmIdentifier for a key type and digest. */
 export function signatureAlgorithm(kind: 'ec' | 'rsa', digest: SignatureDigest): Buffer {
   const oid = derOid(SIGNATURE_OID[kind][digest])
   return kind === 'rsa' ? derSequence(oid, Buffer.from([0x05, 0x00])) : derSequence(oid)
 }
 
-/** Whether a key signs by RSA or by ECDSA; nothing else is used here. */
+/** Whether a key is RSA or ECDSA, the only supported types. */
 export function keyKind(key: KeyObject): 'ec' | 'rsa' {
   return key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec'
 }
 
-/** A signed object: content, algorithm, signature; the outer form of certificates and requests. */
+/**
+ * Signs `content` and encodes content, algorithm and signature as PEM: the outer structure of certificates and CSRs.
+ */
 export function signedPem(label: string, content: Buffer, signer: KeyObject, digest: SignatureDigest): string {
   const signature = sign(digest, content, keyKind(signer) === 'rsa' ? signer : { key: signer, dsaEncoding: 'der' })
   const algorithm = signatureAlgorithm(keyKind(signer), digest)
   return pemText(label, derSequence(content, algorithm, derBitString(signature)))
 }
 
-/** What a certificate says; all but the signature. */
+/** The contents of a certificate, without the signature. */
 export interface CertificateBody {
   /** Big-endian, positive. */
   readonly serial: Uint8Array

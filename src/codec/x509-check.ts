@@ -1,14 +1,14 @@
 /**
- * Checks a TLS identity before anything listens or dials with it, so that a wrong file is named at the start and not
- * found as a closed connection hours later.
+ * Validates a TLS identity before it is used to listen or dial, so that a wrong file is reported at startup instead of
+ * causing closed connections hours later.
  *
- * Pure: the time comes in. What the peer shows in a handshake is checked by TLS itself (net/), not here.
+ * Pure: the caller passes the time. Peer certificates are verified by TLS during the handshake (net/), not here.
  */
 import type { X509Certificate } from 'node:crypto'
 import { x509Error } from './x509-errors.ts'
 import { type CertificateFacts, certificateFacts, certificatesFromPem, privateKeyFromPem } from './x509-read.ts'
 
-/** Certificate, key and the CAs it is to be checked against, as PEM text. `certPem` may hold a chain, the leaf first. */
+/** A certificate, its key and its trusted CAs, as PEM. `certPem` may be a chain, with the leaf first. */
 export interface PemIdentity {
   readonly caPem: string
   readonly certPem: string
@@ -16,12 +16,12 @@ export interface PemIdentity {
   readonly keyPem: string
 }
 
-/** What an identity is checked against, and how errors name its parts. */
+/** The requirements for an identity, and the names to use for its parts in errors. */
 export interface IdentityCheck {
   readonly nowMs: number
-  /** Names of which the certificate must carry each, e.g. `server.dc1.consul`. */
+  /** Names that the certificate must cover, such as `server.dc1.consul`. */
   readonly names?: readonly string[]
-  /** What to call the three texts in errors: file names, or settings. */
+  /** File or setting names for the three PEM texts, used in errors. */
   readonly sources?: { readonly ca: string; readonly cert: string; readonly key: string }
 }
 
@@ -33,7 +33,7 @@ function signedBy(certificate: X509Certificate, issuer: X509Certificate): boolea
   }
 }
 
-/** Whether `leaf` leads, through any of `chain`, to one of `roots`. */
+/** Whether `leaf` chains to one of `roots` through the intermediates in `chain`. */
 function leadsTo(leaf: X509Certificate, chain: readonly X509Certificate[], roots: readonly X509Certificate[]): boolean {
   let at = leaf
   for (let step = 0; step <= chain.length; step++) {
@@ -54,10 +54,10 @@ export function nameCovers(pattern: string, host: string): boolean {
 }
 
 /**
- * Checks that certificate, key and CA belong together, are valid now and carry the names asked for. Its issuer
- * is not checked where no CA is given.
+ * Checks that the certificate matches the key and the CA, is currently valid, and covers the required names. The issuer
+ * is not checked if no CA is given.
  *
- * @returns the facts of the leaf certificate
+ * @returns a summary of the leaf certificate
  * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_BAD_KEY, X509_EXPIRED, X509_NOT_YET_VALID, X509_KEY_MISMATCH,
  *   X509_UNKNOWN_CA, X509_MISSING_NAME
  */

@@ -1,5 +1,5 @@
 /**
- * The constraints that a CA certificate puts on the certificates below it. Node can only check them in a TLS handshake.
+ * Checks the constraints that a CA certificate imposes on its chain. Node checks them only during a TLS handshake.
  *
  * Source: RFC 5280 §4.2.1.9, §4.2.1.10, §4.2.1.12, §6.1.
  */
@@ -8,7 +8,7 @@ import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
 import { OID } from './x509-build.ts'
 import { certificateExtensions, certificateFacts } from './x509-read.ts'
 
-/** Extensions that TLS libraries process; any other one that is critical makes them reject the chain. */
+/** Extensions that TLS libraries process. Any other critical extension makes them reject the chain. */
 const KNOWN_EXTENSIONS = [
   OID.keyUsage,
   OID.subjectAltName,
@@ -23,7 +23,7 @@ const PERMITTED_TAG = 0xa0
 const EXCLUDED_TAG = 0xa1
 const URI_TAG = 0x86
 
-/** Returns the items of an extension whose value is a SEQUENCE; undefined where the certificate does not have it. */
+/** Returns the items of an extension whose value is a SEQUENCE, or undefined if the extension is absent. */
 function itemsOf(certificate: X509Certificate, oid: string): DerItem[] | undefined {
   const found = certificateExtensions(certificate.raw).find((each) => each.oid.equals(derOid(oid)))
   return found && derItems(derItems(found.value)[0]?.content ?? Buffer.alloc(0))
@@ -55,7 +55,8 @@ function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | un
 }
 
 /**
- * Says why a peer in mutual TLS would reject a chain below a root; undefined where it would not. Dates are not checked.
+ * Returns the reason why an mTLS peer would reject a chain under this root, or undefined if the chain is valid. Dates
+ * are not checked.
  *
  * @param chain - the leaf first, then the intermediates, without the root
  * @throws X509_BAD_DER

@@ -1,5 +1,5 @@
 /**
- * What can be wrong with a certificate, a key or a CA that somebody gave us. Keys never appear in a message.
+ * Errors for user-supplied certificates, keys and CAs. Messages never include key material.
  */
 import { errorTable } from '#base'
 
@@ -11,7 +11,7 @@ export const x509Error = errorTable({
   X509_NOT_PEM: {
     status: 400,
     message: ({ source, label }: { source: string; label: string }) =>
-      `cannot read "${source}": no PEM block "${label}" in it`,
+      `cannot read "${source}": no "${label}" PEM block found`,
     hint: ({ label }: { source: string; label: string }) => `the file must begin with -----BEGIN ${label}-----`,
   },
   X509_BAD_CERTIFICATE: {
@@ -27,30 +27,30 @@ export const x509Error = errorTable({
   X509_KEY_ENCRYPTED: {
     status: 400,
     message: ({ source }: { source: string }) => `cannot use private key "${source}": it is protected by a passphrase`,
-    hint: () => 'write it without one, to a file that only its user may read: openssl pkey -in <key> -out <new file>',
+    hint: () => 'decrypt it into a file that only its owner can read: openssl pkey -in <key> -out <new file>',
   },
   X509_EXPIRED: {
     status: 400,
     message: ({ source, subject, notAfter }: { source: string; subject: string; notAfter: string }) =>
       `cannot use certificate "${source}" of "${subject}": expired at ${notAfter}`,
-    hint: () => 'make a new one with: hanse tls cert create -server -dc <datacenter>',
+    hint: () => 'create a new certificate with: hanse tls cert create -server -dc <datacenter>',
   },
   X509_NOT_YET_VALID: {
     status: 400,
     message: ({ source, subject, notBefore }: { source: string; subject: string; notBefore: string }) =>
       `cannot use certificate "${source}" of "${subject}": not valid before ${notBefore}`,
-    hint: () => 'compare the clocks of this machine and of the one that made the certificate',
+    hint: () => 'check for clock skew between this machine and the machine that issued the certificate',
   },
   X509_KEY_MISMATCH: {
     status: 400,
     message: ({ source, key, subject }: { source: string; key: string; subject: string }) =>
-      `cannot use private key "${key}" with certificate "${source}": the key is not that of "${subject}"`,
+      `cannot use private key "${key}" with certificate "${source}": the key does not match the certificate of "${subject}"`,
   },
   X509_UNKNOWN_CA: {
     status: 400,
     message: ({ source, issuer, ca }: { source: string; issuer: string; ca: string }) =>
-      `cannot use certificate "${source}": signed by "${issuer}", not by a CA of "${ca}"`,
-    hint: () => 'all datacenters of a federation need certificates of one CA',
+      `cannot use certificate "${source}": signed by "${issuer}", not by a CA in "${ca}"`,
+    hint: () => 'all federated datacenters need certificates from the same CA',
   },
   X509_NOT_A_CA: {
     status: 400,
@@ -60,7 +60,7 @@ export const x509Error = errorTable({
   X509_MISSING_NAME: {
     status: 400,
     message: ({ source, name, names }: { source: string; name: string; names: readonly string[] }) =>
-      `cannot use certificate "${source}" for "${name}": it is made for ${names.length === 0 ? 'no name' : names.map((each) => `"${each}"`).join(', ')}`,
+      `cannot use certificate "${source}" for "${name}": it is valid for ${names.length === 0 ? 'no name' : names.map((each) => `"${each}"`).join(', ')}`,
     hint: ({ name }: { source: string; name: string; names: readonly string[] }) =>
       `servers need a certificate with the name "${name}": hanse tls cert create -server -dc <datacenter>`,
   },
@@ -76,6 +76,6 @@ export const x509Error = errorTable({
   X509_BAD_ARGUMENT: {
     status: 400,
     message: ({ argument, value, reason }: { argument: string; value: string; reason: string }) =>
-      `cannot make certificate with ${argument} "${value}": ${reason}`,
+      `cannot create certificate with ${argument} "${value}": ${reason}`,
   },
 })

@@ -1,9 +1,9 @@
 /**
- * Certificates of the service mesh: authorities (roots, intermediates, cross-signed roots) and leafs, each with the
- * fields, order and critical flags that its peers make, so that either side's certificates work in one federation.
+ * Issues mesh certificates: CA certificates (roots, intermediates, cross-signed roots) and leaf certificates. Fields,
+ * order and critical flags match Consul's, so that certificates from both work in one federation.
  *
- * Names are URIs, for agents also DNS names and IP addresses; key identifiers are SHA-256 of the whole public key (the TLS
- * tools' are of its bits). Who may get a certificate, and for how long, is decided in ca/.
+ * SANs are URIs, plus DNS names and IP addresses for agents. Key identifiers are the SHA-256 of the whole public key,
+ * whereas the TLS tools hash only the key bits. ca/ decides who gets a certificate and for how long.
  *
  * Source: RFC 5280 §4, SPIFFE X.509-SVID §4; docs/protocol/federation.md §9.
  */
@@ -29,30 +29,30 @@ const AUTHORITY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
 /** digitalSignature, keyEncipherment, dataEncipherment, keyAgreement. */
 const LEAF_USAGE = derBitString(Buffer.from([0b1011_1000]), 3)
 
-/** What a certificate of the mesh is to say. */
+/** The contents of a mesh certificate to issue. */
 export interface MeshCertificate extends AlternativeNames {
   readonly serial: bigint
-  /** A Name in DER: `EMPTY_NAME`, `distinguishedName()`, or the subject of another certificate to the byte. */
+  /** A Name in DER: `EMPTY_NAME`, `distinguishedName()`, or the exact subject bytes of another certificate. */
   readonly subject: Buffer
   readonly publicKey: KeyObject
-  /** The key identifier, where another certificate for this key has one already. */
+  /** The key identifier to reuse, if another certificate for this key already has one. */
   readonly keyId?: Buffer | undefined
   readonly notBeforeMs: number
   readonly notAfterMs: number
-  /** `authority` may sign others; `maxPathLength` 0 lets it sign only leafs. */
+  /** `authority` marks a CA certificate. With `maxPathLength` 0 it can sign only leaf certificates. */
   readonly use: { readonly authority: true; readonly maxPathLength?: number } | { readonly authority: false }
   readonly uris: readonly string[]
-  /** Whether those who do not know URIs must refuse the certificate: needed where the subject is empty. */
+  /** Whether the SAN extension is critical, which is required if the subject is empty. */
   readonly urisCritical: boolean
 }
 
-/** Who signs: the subject and key identifier that are repeated in what it signs. */
+/** The issuer's subject and key identifier, which are copied into the certificates that it signs. */
 export interface IssuerName {
   readonly subject: Buffer
   readonly keyId: Buffer
 }
 
-/** A certificate with its private key, read once for many signatures. */
+/** A CA certificate with its private key, parsed once and reused for signing. */
 export interface Signer extends IssuerName {
   /** A secret. Printing it shows no key material. */
   readonly key: KeyObject
@@ -60,17 +60,17 @@ export interface Signer extends IssuerName {
   readonly notAfterMs: number
 }
 
-/** SHA-256 of the whole public key (SubjectPublicKeyInfo), as the mesh's certificates identify keys. */
+/** The key identifier of mesh certificates: SHA-256 of the whole public key (SubjectPublicKeyInfo). */
 export function meshKeyIdentifier(publicKey: KeyObject): Buffer {
   return createHash('sha256')
     .update(publicKey.export({ type: 'spki', format: 'der' }))
     .digest()
 }
 
-/** A subject with a common name, as the mesh's roots have it. @throws X509_BAD_ARGUMENT */
+/** Encodes a subject with a common name, as used by mesh roots. @throws X509_BAD_ARGUMENT */
 export function meshName(commonName: string): Buffer {
   if (!/^[A-Za-z0-9 '()+,\-./:=?]+$/.test(commonName)) {
-    const reason = 'it is not made of the characters of a PrintableString'
+    const reason = 'it contains characters that a PrintableString does not allow'
     throw x509Error('X509_BAD_ARGUMENT', { argument: 'common name', value: commonName, reason })
   }
   return distinguishedName(commonName, DER_TAG.printableString)
@@ -89,9 +89,9 @@ function basicConstraints(use: MeshCertificate['use']): Buffer {
 }
 
 /**
- * Everything that is signed, as a value: certificates of the mesh differ in nothing but what comes in here.
+ * Builds the to-be-signed contents of a mesh certificate. The result depends only on the arguments.
  *
- * @throws X509_BAD_ARGUMENT for a name that cannot be in a certificate
+ * @throws X509_BAD_ARGUMENT for a name that is not valid in a certificate
  */
 export function meshCertificateBody(certificate: MeshCertificate, issuer: IssuerName): CertificateBody {
   const { use, urisCritical, publicKey } = certificate
@@ -116,27 +116,29 @@ export function meshCertificateBody(certificate: MeshCertificate, issuer: Issuer
   }
 }
 
-/** The certificate as PEM with a final newline. Peers sign with SHA-256 whatever the signer's key. */
+/**
+ * Issues a certificate as PEM with a final newline. Like Consul, it signs with SHA-256 regardless of the signer's key.
+ */
 export function issueMeshCertificate(certificate: MeshCertificate, signer: Signer): string {
   return signCertificate(meshCertificateBody(certificate, signer), signer.key, 'sha256')
 }
 
-/** The digest of a self-signed root goes with the size of its key, as peers do it. */
+/** Selects the digest for a self-signed root from its key size, as Consul does. */
 export function selfSignatureDigest(publicKey: KeyObject): SignatureDigest {
   const curve = publicKey.asymmetricKeyDetails?.namedCurve
   return curve === 'secp384r1' ? 'sha384' : curve === 'secp521r1' ? 'sha512' : 'sha256'
 }
 
-/** A self-signed certificate as PEM: its own subject and key are its issuer's. */
+/** Issues a self-signed certificate as PEM. */
 export function issueSelfSigned(certificate: MeshCertificate, key: KeyObject): string {
   const issuer = { subject: certificate.subject, keyId: meshKeyIdentifier(certificate.publicKey) }
   return signCertificate(meshCertificateBody(certificate, issuer), key, selfSignatureDigest(certificate.publicKey))
 }
 
 /**
- * A certificate authority that somebody gave us, ready to sign.
+ * Creates a signer from a user-supplied CA certificate and key.
  *
- * @param source - what to call it in errors
+ * @param source - the file or setting name for error messages
  * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_KEY_ENCRYPTED, X509_BAD_KEY, X509_NOT_A_CA, X509_KEY_MISMATCH
  */
 export function signerFromPem(certPem: string, keyPem: string, source: string): Signer {
@@ -147,7 +149,7 @@ export function signerFromPem(certPem: string, keyPem: string, source: string): 
 }
 
 /**
- * A certificate authority and its key, ready to sign.
+ * Creates a signer from a CA certificate and its key.
  *
  * @throws X509_NOT_A_CA, X509_KEY_MISMATCH
  */

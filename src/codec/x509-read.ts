@@ -1,8 +1,8 @@
 /**
- * Reads certificates that somebody gave us: PEM text into certificates, and the facts that people and checks need.
+ * Parses user-supplied PEM certificates and keys, and summarizes certificates for display and validation.
  *
- * Node's X509Certificate does the parsing; the walk through DER here only fetches what it does not expose (the subject's
- * own bytes and the key identifier, which a signer has to repeat to the byte).
+ * Node's X509Certificate does the parsing. DER is read directly only for values that it does not expose: the raw
+ * subject and the key identifier, which a signer must copy byte for byte.
  *
  * Source: RFC 7468 (PEM), RFC 5280 §4.1.
  */
@@ -11,17 +11,17 @@ import { messageOf } from '#base'
 import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
 import { x509Error } from './x509-errors.ts'
 
-/** Most certificates read from one file; a bundle of system roots has about 150. */
+/** Maximum certificates per file. A bundle of system roots has about 150. */
 export const MAX_PEM_CERTIFICATES = 512
 const SUBJECT_KEY_ID_OID = derOid('2.5.29.14')
 const AUTHORITY_KEY_ID_OID = derOid('2.5.29.35')
 
-/** Crypto errors begin with library and routine names that help nobody; the last part says what is wrong. */
+/** Returns the last part of a crypto error message, dropping the library and routine names before it. */
 export function messageOfCrypto(error: unknown): string {
   return messageOf(error).split(':').at(-1)?.trim() ?? 'unreadable'
 }
 
-/** Every PEM block with that label, in order, each as text with a final newline. */
+/** Returns all PEM blocks with this label, in order, each with a final newline. */
 export function splitPem(text: string, label = 'CERTIFICATE'): string[] {
   const blocks: string[] = []
   const begin = `-----BEGIN ${label}-----`
@@ -36,9 +36,9 @@ export function splitPem(text: string, label = 'CERTIFICATE'): string[] {
 }
 
 /**
- * The certificates of a PEM text, at least one.
+ * Parses the certificates in a PEM text. There must be at least one.
  *
- * @param source - the file or setting, for the error
+ * @param source - the file or setting name for error messages
  * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE
  */
 export function certificatesFromPem(text: string, source: string): X509Certificate[] {
@@ -57,25 +57,25 @@ function readCertificate(block: string, source: string): X509Certificate {
   } catch (error) {
     throw x509Error('X509_BAD_CERTIFICATE', { source, reason: messageOfCrypto(error) })
   }
-  // OpenSSL takes any bytes for a time, and all later checks rely on it.
+  // OpenSSL accepts any bytes as a timestamp, and all later checks rely on valid dates.
   const { notBeforeMs, notAfterMs } = certificateFacts(certificate)
   if (Number.isNaN(notBeforeMs) || Number.isNaN(notAfterMs)) {
-    throw x509Error('X509_BAD_CERTIFICATE', { source, reason: 'its dates cannot be read' })
+    throw x509Error('X509_BAD_CERTIFICATE', { source, reason: 'invalid validity dates' })
   }
   return certificate
 }
 
 /**
- * The private key of a PEM text.
+ * Parses the private key in a PEM text.
  *
- * @param source - the file or setting, for the error
+ * @param source - the file or setting name for error messages
  * @throws X509_NOT_PEM, X509_KEY_ENCRYPTED, X509_BAD_KEY
  */
 export function privateKeyFromPem(text: string, source: string): KeyObject {
   if (!/-----BEGIN (?:[A-Z]+ )?PRIVATE KEY-----/.test(text)) {
     throw x509Error('X509_NOT_PEM', { source, label: 'PRIVATE KEY' })
   }
-  // Nobody is there to be asked for a passphrase; what the runtime says about its absence helps nobody.
+  // There is no way to prompt for a passphrase, and the runtime's own error for a missing passphrase is unhelpful.
   if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m.test(text)) {
     throw x509Error('X509_KEY_ENCRYPTED', { source })
   }
@@ -86,9 +86,9 @@ export function privateKeyFromPem(text: string, source: string): KeyObject {
   }
 }
 
-/** What a person, a log line or a check wants to know of a certificate. */
+/** A summary of a certificate, for display, logs and validation. */
 export interface CertificateFacts {
-  /** "CN=server.dc1.consul"; several parts are joined by ", ". Empty for leafs of the mesh. */
+  /** For example "CN=server.dc1.consul". Multiple components are joined by ", ". Empty for mesh leaf certificates. */
   readonly subject: string
   readonly issuer: string
   readonly notBeforeMs: number
@@ -120,12 +120,15 @@ function unquoted(text: string): string {
   }
 }
 
-/** NaN for a time that cannot be read. Only the text tells that: the runtime's date holds whatever was in memory. */
+/**
+ * Returns NaN for an invalid time. Only the text reveals that, because the runtime's Date then holds an uninitialized
+ * value.
+ */
 function timeOf(text: string, date: Date): number {
   return Number.isNaN(Date.parse(text)) ? Number.NaN : date.getTime()
 }
 
-/** The facts of one certificate. */
+/** Summarizes one certificate. */
 export function certificateFacts(certificate: X509Certificate): CertificateFacts {
   const names = certificate.subjectAltName ?? ''
   return {
@@ -142,9 +145,9 @@ export function certificateFacts(certificate: X509Certificate): CertificateFacts
   }
 }
 
-/** The parts of a certificate that are repeated in the certificates that it signs. */
+/** The fields of a CA certificate that are copied into the certificates that it signs. */
 export interface RawNames {
-  /** The subject's Name, tag and length included, as an issuer field has to repeat it. */
+  /** The subject's Name including tag and length, as needed for an issuer field. */
   readonly subject: Buffer
   readonly subjectKeyId: Buffer | undefined
   /** Key identifier of the issuer. */
@@ -156,7 +159,10 @@ function child(item: DerItem | undefined, what: string): DerItem[] {
   return derItems(item.content)
 }
 
-/** The keyIdentifier of an AuthorityKeyIdentifier, which may name the issuer in other ways instead. */
+/**
+ * Returns the keyIdentifier of an AuthorityKeyIdentifier. It is optional, because the issuer can be identified in other
+ * ways.
+ */
 function keyIdIn(value: Buffer): Buffer | undefined {
   return child(derItems(value)[0], 'authority key identifier').find(({ tag }) => tag === 0x80)?.content
 }
@@ -185,7 +191,7 @@ export function certificateExtensions(der: Buffer): RawExtension[] {
 }
 
 /**
- * Subject and key identifiers of a certificate in DER, to the byte.
+ * Extracts the raw subject and key identifiers from a DER certificate.
  *
  * @throws X509_BAD_DER
  */

@@ -1,8 +1,8 @@
 /**
- * Certificate requests (PKCS #10): made here for others to sign, and read from others with proof that they hold the key.
+ * Creates and parses certificate signing requests (CSRs, PKCS #10).
  *
- * A request is only believed after its signature was checked with the key inside it. What it asks for is not yet
- * granted by that: ca/ decides which names the asker may have.
+ * A CSR is accepted only after its signature is verified with the key it contains (proof of possession). That does not
+ * authorize it: ca/ decides which names the requester may have.
  *
  * Source: RFC 2986, RFC 2985 §5.4.2; docs/protocol/federation.md §9.
  */
@@ -23,39 +23,39 @@ import {
 import { x509Error } from './x509-errors.ts'
 import { messageOfCrypto } from './x509-read.ts'
 
-/** Longest request that is looked at, as text; one with an RSA key of 8192 bits has 3,000 characters. */
+/** Maximum length of a PEM CSR. A CSR with an 8192-bit RSA key has 3,000 characters. */
 export const MAX_REQUEST_CHARACTERS = 16_384
 export const MAX_REQUEST_NAMES = 64
 const MIN_RSA_BITS = 2048
-/** Checking a signature with a larger key would cost more than a request is worth. */
+/** Verifying a signature with a larger key is too expensive for one request. */
 const MAX_RSA_BITS = 8192
 const MAX_RSA_EXPONENT = 0xffff_ffffn
 const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 
-/** What to ask for. The subject is always empty: identities of the mesh are URIs. */
+/** The contents of a CSR to create. The subject is always empty, because mesh identities are URIs. */
 export interface RequestOptions extends AlternativeNames {
-  /** A secret; only its public half is in the request. */
+  /** A secret. Only the public key is included in the CSR. */
   readonly key: KeyObject
-  /** Ask for a certificate that may sign others. */
+  /** Request a CA certificate. */
   readonly authority?: boolean
 }
 
-/** What a request asks for, its signature checked. */
+/** The contents of a CSR whose signature has been verified. */
 export interface CertificateRequest {
   readonly subject: Buffer
   readonly publicKey: KeyObject
   readonly uris: readonly string[]
   readonly dnsNames: readonly string[]
   readonly ipAddresses: readonly string[]
-  /** Names of other kinds (e-mail, directory, …); nobody here grants them. */
+  /** Number of SANs of other types (email, directory, …), which are never granted. */
   readonly otherNames: number
   readonly authority: boolean
 }
 
 /**
- * A request as PEM with a final newline.
+ * Creates a CSR as PEM with a final newline.
  *
- * @throws X509_BAD_ARGUMENT for a name that cannot be in a certificate
+ * @throws X509_BAD_ARGUMENT for a name that is not valid in a certificate
  */
 export function createCertificateRequest({ key, authority = false, ...wanted }: RequestOptions): string {
   const names = alternativeNames(wanted)
@@ -113,7 +113,7 @@ function digestOf(algorithm: Buffer, key: KeyObject): SignatureDigest {
   const oid = derItems(algorithm)[0]?.whole
   const table = SIGNATURE_OID[key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec']
   for (const digest of ['sha256', 'sha384', 'sha512'] as const) if (oid?.equals(derOid(table[digest]))) return digest
-  throw bad('its signature algorithm does not go with its key, or is not in use')
+  throw bad('its signature algorithm does not match its key or is not supported')
 }
 
 function checkSignature(content: DerItem, algorithm: DerItem, signature: DerItem, key: KeyObject): void {
@@ -125,7 +125,7 @@ function checkSignature(content: DerItem, algorithm: DerItem, signature: DerItem
   } catch {
     holds = false
   }
-  if (!holds) throw bad('its signature was not made with its own key')
+  if (!holds) throw bad('its signature does not verify with its public key')
 }
 
 interface RequestedNames {
@@ -138,11 +138,12 @@ interface RequestedNames {
 
 function addNames(wanted: RequestedNames, value: Buffer): void {
   const names = derItems(one(value, DER_TAG.sequence, 'list of names'))
-  if (names.length > MAX_REQUEST_NAMES) throw bad(`it asks for more than ${MAX_REQUEST_NAMES} names`)
+  if (names.length > MAX_REQUEST_NAMES) throw bad(`it requests more than ${MAX_REQUEST_NAMES} names`)
   for (const { tag, content } of names) {
     const text = content.toString('latin1')
     const printable = /^[\x21-\x7e]+$/.test(text)
-    if ((tag === NAME_TAG.uri || tag === NAME_TAG.dns) && !printable) throw bad('a name in it is not printable ASCII')
+    if ((tag === NAME_TAG.uri || tag === NAME_TAG.dns) && !printable)
+      throw bad('it contains a name that is not printable ASCII')
     if (tag === NAME_TAG.uri) wanted.uris.push(text)
     else if (tag === NAME_TAG.dns) wanted.dnsNames.push(text)
     else {
@@ -157,7 +158,7 @@ function addExtension(wanted: RequestedNames, item: DerItem): void {
   const parts = derItems(item.content)
   const [oid, value] = [parts[0]?.whole, parts.at(-1)]
   if (item.tag !== DER_TAG.sequence || parts.length < 2 || parts.length > 3 || value?.tag !== DER_TAG.octetString) {
-    throw bad('an extension in it is malformed')
+    throw bad('it contains a malformed extension')
   }
   if (oid?.equals(derOid(OID.subjectAltName))) addNames(wanted, value.content)
   if (oid?.equals(derOid(OID.basicConstraints))) {
@@ -180,9 +181,9 @@ function wantedIn(attributes: DerItem | undefined): RequestedNames {
 }
 
 function parse(der: Buffer): CertificateRequest {
-  const [content, algorithm, signature, ...rest] = derItems(one(der, DER_TAG.sequence, 'outer form'))
+  const [content, algorithm, signature, ...rest] = derItems(one(der, DER_TAG.sequence, 'outer structure'))
   if (!content || !algorithm || signature?.tag !== DER_TAG.bitString || rest.length > 0) {
-    throw bad('its outer form is malformed')
+    throw bad('its outer structure is malformed')
   }
   const [version, subject, spki, attributes] = derItems(content.content)
   if (version?.whole.equals(derInteger(Buffer.from([0]))) !== true || subject?.tag !== DER_TAG.sequence || !spki) {
@@ -194,7 +195,7 @@ function parse(der: Buffer): CertificateRequest {
 }
 
 /**
- * Reads a request and checks that it was signed with the key that it carries (proof of possession).
+ * Parses a CSR and verifies that it was signed with the key it contains (proof of possession).
  *
  * @throws X509_NO_PEM_DATA, X509_BAD_REQUEST
  */

@@ -1,5 +1,5 @@
 /**
- * Requests and replies of the ACL operations.
+ * Request and response schemas of the ACL RPCs.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; JSON as in test/vectors/http-acl.json.
  */
@@ -19,13 +19,16 @@ import { queryMeta, queryOptions } from './common.ts'
 
 const read = { Datacenter: string, ...queryOptions }
 const write = { Datacenter: string, Token: string }
-/** Writes over one version only: `CAS` asks that the stored object still has the `ModifyIndex` of the one that is sent. */
+/**
+ * Check-and-set: with `CAS`, the write succeeds only if the stored object still has the `ModifyIndex` of the object
+ * sent.
+ */
 const overwrite = { ...write, CAS: wireOmitEmpty(bool) }
 
-/** Creates or changes a token. With `Create` its accessor ID is that of the new token, and none is changed. */
+/** Creates or updates a token. With `Create`, the accessor ID is for a new token and no existing token is updated. */
 export const ACLTokenSetRequest = struct('ACLTokenSetRequest', { ...overwrite, ACLToken, Create: bool })
 export type ACLTokenSetRequest = ReturnType<typeof ACLTokenSetRequest.of>
-/** Reads one token, by its accessor ID or by its secret, as `TokenIDType` says. */
+/** Reads one token by accessor ID or by secret, depending on `TokenIDType`. */
 export const ACLTokenGetRequest = struct('ACLTokenGetRequest', {
   ...read,
   TokenID: string,
@@ -51,10 +54,10 @@ export type ACLTokenListRequest = ReturnType<typeof ACLTokenListRequest.of>
 export const ACLTokenBatchGetRequest = struct('ACLTokenBatchGetRequest', { ...read, AccessorIDs: list(string) })
 export type ACLTokenBatchGetRequest = ReturnType<typeof ACLTokenBatchGetRequest.of>
 
-/** Answers ACLTokenListRequest. */
+/** Response to ACLTokenListRequest. */
 export const ACLTokenListResponse = struct('ACLTokenListResponse', { Tokens: list(ACLTokenListStub), ...queryMeta })
 export type ACLTokenListResponse = ReturnType<typeof ACLTokenListResponse.of>
-/** Answers ACLTokenBatchGetRequest; `Redacted` says that secrets were hidden from this caller. */
+/** Response to ACLTokenBatchGetRequest. `Redacted` means that secrets were hidden from the caller. */
 export const ACLTokenBatchResponse = struct('ACLTokenBatchResponse', {
   Tokens: list(ACLToken),
   Redacted: bool,
@@ -72,7 +75,7 @@ const expansion = {
   AgentACLDownPolicy: string,
   ResolvedByAgent: string,
 }
-/** By what a primary is known: the fields of IndexedCARoots that say it. */
+/** The fields of IndexedCARoots that identify a primary datacenter. */
 export const PrimaryRoots = struct('PrimaryRoots', {
   TrustDomain: string,
   DataSet: string,
@@ -81,23 +84,26 @@ export const PrimaryRoots = struct('PrimaryRoots', {
 })
 export type PrimaryRoots = ReturnType<typeof PrimaryRoots.of>
 
-/** Answers the read of one token, which is null when there is none; the `Expanded…` fields only if asked for. */
+/** Response to a token read. The token is null if not found; the `Expanded…` fields are set only on request. */
 export const ACLTokenResponse = struct('ACLTokenResponse', {
   Token: pointer(ACLToken),
   Redacted: bool,
   SourceDatacenter: string,
-  /** By what the datacenter that answers was known at that moment; null for a program that does not say it. Hanse's own. */
+  /**
+   * Hanse extension: the identity of the responding datacenter at the time of the read. Null if the server does not
+   * send it.
+   */
   SourceRoots: wireOnly(wireOmitEmpty(pointer(PrimaryRoots))),
   ...expansion,
   ...queryMeta,
 })
 export type ACLTokenResponse = ReturnType<typeof ACLTokenResponse.of>
-/** JSON of `?expanded`: the token's own fields, then what they come to. */
+/** JSON for `?expanded`: the token's fields, followed by its resolved policies and roles. */
 export const ACLTokenExpanded = struct('ACLTokenExpanded', { ...aclTokenFields, ...expansion })
-/** JSON of the bootstrap's answer: `ID` is the secret once more, for clients of the first ACL system. */
+/** JSON of the bootstrap response. `ID` repeats the secret, for clients of the legacy ACL system. */
 export const ACLBootstrapToken = struct('ACLBootstrapToken', { ID: string, ...aclTokenFields })
 
-/** Creates a policy, or changes the one with its ID. */
+/** Creates a policy, or updates the policy with the same ID. */
 export const ACLPolicySetRequest = struct('ACLPolicySetRequest', { ...overwrite, Policy: ACLPolicy })
 export type ACLPolicySetRequest = ReturnType<typeof ACLPolicySetRequest.of>
 /** Reads one policy, by its ID or by its name. */
@@ -112,20 +118,20 @@ export type ACLPolicyListRequest = ReturnType<typeof ACLPolicyListRequest.of>
 /** Reads several policies by their IDs. */
 export const ACLPolicyBatchGetRequest = struct('ACLPolicyBatchGetRequest', { ...read, PolicyIDs: list(string) })
 export type ACLPolicyBatchGetRequest = ReturnType<typeof ACLPolicyBatchGetRequest.of>
-/** Answers ACLPolicyGetRequest; the policy is null when there is none. */
+/** Response to ACLPolicyGetRequest. The policy is null if not found. */
 export const ACLPolicyResponse = struct('ACLPolicyResponse', { Policy: pointer(ACLPolicy), ...queryMeta })
 export type ACLPolicyResponse = ReturnType<typeof ACLPolicyResponse.of>
-/** Answers ACLPolicyListRequest. */
+/** Response to ACLPolicyListRequest. */
 export const ACLPolicyListResponse = struct('ACLPolicyListResponse', {
   Policies: list(ACLPolicyListStub),
   ...queryMeta,
 })
 export type ACLPolicyListResponse = ReturnType<typeof ACLPolicyListResponse.of>
-/** Answers ACLPolicyBatchGetRequest with whole policies, rules included. */
+/** Response to ACLPolicyBatchGetRequest: full policies, including rules. */
 export const ACLPolicyBatchResponse = struct('ACLPolicyBatchResponse', { Policies: list(ACLPolicy), ...queryMeta })
 export type ACLPolicyBatchResponse = ReturnType<typeof ACLPolicyBatchResponse.of>
 
-/** Creates a role, or changes the one with its ID. */
+/** Creates a role, or updates the role with the same ID. */
 export const ACLRoleSetRequest = struct('ACLRoleSetRequest', { ...overwrite, Role: ACLRole })
 export type ACLRoleSetRequest = ReturnType<typeof ACLRoleSetRequest.of>
 /** Reads one role, by its ID or by its name. */
@@ -140,39 +146,39 @@ export type ACLRoleListRequest = ReturnType<typeof ACLRoleListRequest.of>
 /** Reads several roles by their IDs. */
 export const ACLRoleBatchGetRequest = struct('ACLRoleBatchGetRequest', { ...read, RoleIDs: list(string) })
 export type ACLRoleBatchGetRequest = ReturnType<typeof ACLRoleBatchGetRequest.of>
-/** Answers ACLRoleGetRequest; the role is null when there is none. */
+/** Response to ACLRoleGetRequest. The role is null if not found. */
 export const ACLRoleResponse = struct('ACLRoleResponse', { Role: pointer(ACLRole), ...queryMeta })
 export type ACLRoleResponse = ReturnType<typeof ACLRoleResponse.of>
-/** Answers RoleList, RoleBatchRead and RoleResolve, all of which send whole roles. */
+/** Response to RoleList, RoleBatchRead and RoleResolve, which all return full roles. */
 export const ACLRoleListResponse = struct('ACLRoleListResponse', { Roles: list(ACLRole), ...queryMeta })
 export type ACLRoleListResponse = ReturnType<typeof ACLRoleListResponse.of>
 
-/** Creates an auth method, or changes the one of its name. */
+/** Creates an auth method, or updates the auth method with the same name. */
 export const ACLAuthMethodSetRequest = struct('ACLAuthMethodSetRequest', { ...overwrite, AuthMethod: ACLAuthMethod })
 export type ACLAuthMethodSetRequest = ReturnType<typeof ACLAuthMethodSetRequest.of>
-/** Reads the auth method of this name. */
+/** Reads an auth method by name. */
 export const ACLAuthMethodGetRequest = struct('ACLAuthMethodGetRequest', { ...read, AuthMethodName: string })
 export type ACLAuthMethodGetRequest = ReturnType<typeof ACLAuthMethodGetRequest.of>
-/** Deletes the auth method of this name. */
+/** Deletes an auth method by name. */
 export const ACLAuthMethodDeleteRequest = struct('ACLAuthMethodDeleteRequest', { ...write, AuthMethodName: string })
 export type ACLAuthMethodDeleteRequest = ReturnType<typeof ACLAuthMethodDeleteRequest.of>
 /** Lists all auth methods, without their configuration. */
 export const ACLAuthMethodListRequest = struct('ACLAuthMethodListRequest', read)
 export type ACLAuthMethodListRequest = ReturnType<typeof ACLAuthMethodListRequest.of>
-/** Answers ACLAuthMethodGetRequest; the auth method is null when there is none. */
+/** Response to ACLAuthMethodGetRequest. The auth method is null if not found. */
 export const ACLAuthMethodResponse = struct('ACLAuthMethodResponse', {
   AuthMethod: pointer(ACLAuthMethod),
   ...queryMeta,
 })
 export type ACLAuthMethodResponse = ReturnType<typeof ACLAuthMethodResponse.of>
-/** Answers ACLAuthMethodListRequest. */
+/** Response to ACLAuthMethodListRequest. */
 export const ACLAuthMethodListResponse = struct('ACLAuthMethodListResponse', {
   AuthMethods: list(ACLAuthMethodListStub),
   ...queryMeta,
 })
 export type ACLAuthMethodListResponse = ReturnType<typeof ACLAuthMethodListResponse.of>
 
-/** Creates a binding rule, or changes the one with its ID. */
+/** Creates a binding rule, or updates the rule with the same ID. */
 export const ACLBindingRuleSetRequest = struct('ACLBindingRuleSetRequest', {
   ...overwrite,
   BindingRule: ACLBindingRule,
@@ -187,30 +193,30 @@ export type ACLBindingRuleDeleteRequest = ReturnType<typeof ACLBindingRuleDelete
 /** Lists all binding rules, or those of one auth method. */
 export const ACLBindingRuleListRequest = struct('ACLBindingRuleListRequest', { ...read, AuthMethod: string })
 export type ACLBindingRuleListRequest = ReturnType<typeof ACLBindingRuleListRequest.of>
-/** Answers ACLBindingRuleGetRequest; the rule is null when there is none. */
+/** Response to ACLBindingRuleGetRequest. The rule is null if not found. */
 export const ACLBindingRuleResponse = struct('ACLBindingRuleResponse', {
   BindingRule: pointer(ACLBindingRule),
   ...queryMeta,
 })
 export type ACLBindingRuleResponse = ReturnType<typeof ACLBindingRuleResponse.of>
-/** Answers ACLBindingRuleListRequest. */
+/** Response to ACLBindingRuleListRequest. */
 export const ACLBindingRuleListResponse = struct('ACLBindingRuleListResponse', {
   BindingRules: list(ACLBindingRule),
   ...queryMeta,
 })
 export type ACLBindingRuleListResponse = ReturnType<typeof ACLBindingRuleListResponse.of>
 
-/** A login: the auth method, and as `BearerToken` what its identity provider gave, such as a service account's JWT. */
+/** Login parameters: the auth method, and a `BearerToken` from its identity provider, such as a service account JWT. */
 export const ACLLoginParams = struct('ACLLoginParams', { AuthMethod: string, BearerToken: string, Meta: map(string) })
 export type ACLLoginParams = ReturnType<typeof ACLLoginParams.of>
 /** Exchanges the credential of an identity provider for a token. */
 export const ACLLoginRequest = struct('ACLLoginRequest', { ...write, Auth: pointer(ACLLoginParams) })
 export type ACLLoginRequest = ReturnType<typeof ACLLoginRequest.of>
-/** Deletes the token that the request itself carries, if a login made it. */
+/** Deletes the request's own token, if it was created by a login. */
 export const ACLLogoutRequest = struct('ACLLogoutRequest', write)
 export type ACLLogoutRequest = ReturnType<typeof ACLLogoutRequest.of>
 
-/** Makes the first management token, with `BootstrapSecret` as its secret, or with a new one where that is empty. */
+/** Creates the initial management token. Its secret is `BootstrapSecret`, or is generated if that is empty. */
 export const ACLInitialTokenBootstrapRequest = struct('ACLInitialTokenBootstrapRequest', {
   ...read,
   BootstrapSecret: string,
@@ -218,20 +224,23 @@ export const ACLInitialTokenBootstrapRequest = struct('ACLInitialTokenBootstrapR
 export type ACLInitialTokenBootstrapRequest = ReturnType<typeof ACLInitialTokenBootstrapRequest.of>
 
 const authorization = { Resource: string, Segment: jsonOmitEmpty(string), Access: string }
-/** Asks whether a token allows one access to one resource. */
+/** Checks whether a token allows one type of access to one resource. */
 export const ACLAuthorizationRequest = struct('ACLAuthorizationRequest', authorization)
 export type ACLAuthorizationRequest = ReturnType<typeof ACLAuthorizationRequest.of>
-/** Repeats an ACLAuthorizationRequest with the decision. */
+/** An ACLAuthorizationRequest together with the decision. */
 export const ACLAuthorizationResponse = struct('ACLAuthorizationResponse', { ...authorization, Allow: bool })
 export type ACLAuthorizationResponse = ReturnType<typeof ACLAuthorizationResponse.of>
-/** Asks a server for several decisions about the token that the request carries. */
+/** Requests several authorization decisions for the request's token from a server. */
 export const RemoteACLAuthorizationRequest = struct('RemoteACLAuthorizationRequest', {
   ...read,
   Requests: list(ACLAuthorizationRequest),
 })
 export type RemoteACLAuthorizationRequest = ReturnType<typeof RemoteACLAuthorizationRequest.of>
 
-/** Asks what `Rules`, and a token or role with the links of `Holder`, would allow in a datacenter. Nothing is stored. */
+/**
+ * Dry run: evaluates what `Rules`, plus a token or role with the links of `Holder`, would allow in a datacenter.
+ * Nothing is stored.
+ */
 export const ACLPreviewRequest = struct('ACLPreviewRequest', {
   ...write,
   Rules: string,
@@ -246,7 +255,7 @@ const ACLPreviewRule = struct('ACLPreviewRule', {
   Access: string,
   Intentions: string,
 })
-/** All rules as one, each name once, and the decisions that were asked for. */
+/** The merged rules, with one entry per name, and the requested decisions. */
 export const ACLPreview = struct('ACLPreview', {
   DefaultPolicy: string,
   Rules: list(ACLPreviewRule),

@@ -1,8 +1,8 @@
 /**
- * Objects of the access control lists: tokens, policies, roles, auth methods, binding rules, and how they link.
+ * Schemas of ACL objects: tokens, policies, roles, auth methods, binding rules, and the links between them.
  *
- * A token's and a role's links say an ID on the wire and both ID and name in answers; identities are links to policies
- * that exist only while they are evaluated.
+ * Token and role links carry an ID on the wire, and both ID and name in responses. Service and node identities refer to
+ * synthetic policies that exist only during evaluation.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; JSON as in test/vectors/http-acl.json.
  */
@@ -27,8 +27,8 @@ import {
 import { raftIndex, waitNs } from './common.ts'
 
 /**
- * Nanoseconds, also beyond 2^53 (104 days), rounded there; "1h30m" in JSON, where a bare number is nanoseconds too.
- * Refused in Go's words, as recorded.
+ * A TTL in nanoseconds, rounded beyond 2^53 (104 days). JSON uses "1h30m" or a number of nanoseconds. Errors use Go's
+ * wording, as in the test vectors.
  */
 const ttlNs: Kind<number> = {
   ...waitNs,
@@ -48,22 +48,22 @@ const ttl: Kind<number> = withJson(ttlNs, {
   },
 })
 
-/** A link by ID, by name, or both; answers carry both. */
+/** A link by ID, name or both. Responses include both. */
 export const ACLLink = struct('ACLLink', { ID: jsonOmitEmpty(string), Name: jsonOmitEmpty(string) })
 export type ACLLink = ReturnType<typeof ACLLink.of>
 
-/** The right to register a service and its sidecar; everywhere, or in the named datacenters. */
+/** Grants permission to register a service and its sidecar, in the listed datacenters or in all. */
 export const ACLServiceIdentity = struct('ACLServiceIdentity', {
   ServiceName: string,
   Datacenters: jsonOmitEmpty(list(string)),
 })
 export type ACLServiceIdentity = ReturnType<typeof ACLServiceIdentity.of>
 
-/** The right to be a node of one datacenter. */
+/** Grants the permissions of a node in one datacenter. */
 export const ACLNodeIdentity = struct('ACLNodeIdentity', { NodeName: string, Datacenter: string })
 export type ACLNodeIdentity = ReturnType<typeof ACLNodeIdentity.of>
 
-/** The values for a template's variables; `Name` is the only one that there is. */
+/** Values for a policy template's variables. `Name` is the only variable. */
 export const ACLTemplatedPolicyVariables = struct('ACLTemplatedPolicyVariables', {
   Name: jsonName('name', jsonOmitEmpty(string)),
 })
@@ -78,7 +78,7 @@ export const ACLTemplatedPolicy = struct('ACLTemplatedPolicy', {
 })
 export type ACLTemplatedPolicy = ReturnType<typeof ACLTemplatedPolicy.of>
 
-/** What both tokens and roles can be linked to. */
+/** Links that both tokens and roles can have. */
 const identityLinks = {
   ServiceIdentities: jsonOmitEmpty(list(ACLServiceIdentity)),
   NodeIdentities: jsonOmitEmpty(list(ACLNodeIdentity)),
@@ -97,7 +97,7 @@ const tokenFields = {
   ExpirationTime: jsonOmitEmpty(pointer(time)),
 }
 
-/** `ExpirationTTL` is only asked for: a stored token has `ExpirationTime`. */
+/** `ExpirationTTL` appears only in requests; a stored token has `ExpirationTime`. */
 export const aclTokenFields = {
   ...tokenFields,
   ExpirationTTL: jsonOmitEmpty(ttl),
@@ -105,11 +105,11 @@ export const aclTokenFields = {
   Hash: bytes,
   ...raftIndex,
 }
-/** A token with all its links. `SecretID` is the secret that requests carry, `AccessorID` the name that may be shown. */
+/** A token with all its links. `SecretID` authenticates requests; `AccessorID` is the public identifier. */
 export const ACLToken = struct('ACLToken', aclTokenFields)
 export type ACLToken = ReturnType<typeof ACLToken.of>
 
-/** A token as lists show it. */
+/** A token as returned in lists. */
 export const ACLTokenListStub = struct('ACLTokenListStub', {
   ...tokenFields,
   CreateTime: time,
@@ -118,7 +118,7 @@ export const ACLTokenListStub = struct('ACLTokenListStub', {
 })
 export type ACLTokenListStub = ReturnType<typeof ACLTokenListStub.of>
 
-/** A policy: rules under a name. They are in force in its `Datacenters`, or everywhere when it names none. */
+/** A policy: a named set of rules. It applies in its `Datacenters`, or in all datacenters if none are listed. */
 export const ACLPolicy = struct('ACLPolicy', {
   ID: string,
   Name: string,
@@ -130,7 +130,7 @@ export const ACLPolicy = struct('ACLPolicy', {
 })
 export type ACLPolicy = ReturnType<typeof ACLPolicy.of>
 
-/** A policy as lists show it: without its rules. */
+/** A policy as returned in lists, without its rules. */
 export const ACLPolicyListStub = struct('ACLPolicyListStub', {
   ID: string,
   Name: string,
@@ -141,7 +141,7 @@ export const ACLPolicyListStub = struct('ACLPolicyListStub', {
 })
 export type ACLPolicyListStub = ReturnType<typeof ACLPolicyListStub.of>
 
-/** A role: links to policies under one name, which tokens link to. */
+/** A role: a named set of policy links that tokens can link to. */
 export const ACLRole = struct('ACLRole', {
   ID: string,
   Name: string,
@@ -163,14 +163,17 @@ const authMethodFields = {
   TokenLocality: jsonOmitEmpty(string),
 }
 
-/** A way to log in, with the configuration of its identity provider. */
+/** An auth method, with the configuration of its identity provider. */
 export const ACLAuthMethod = struct('ACLAuthMethod', { ...authMethodFields, Config: map(any), ...raftIndex })
 export type ACLAuthMethod = ReturnType<typeof ACLAuthMethod.of>
-/** An auth method as lists show it: without its configuration. */
+/** An auth method as returned in lists, without its configuration. */
 export const ACLAuthMethodListStub = struct('ACLAuthMethodListStub', { ...authMethodFields, ...raftIndex })
 export type ACLAuthMethodListStub = ReturnType<typeof ACLAuthMethodListStub.of>
 
-/** Says what a token gets at a login: a service, node, role, policy or templated-policy, as `BindType` says. */
+/**
+ * Determines what a token is granted at login: a service, node, role, policy or templated-policy, depending on
+ * `BindType`.
+ */
 export const ACLBindingRule = struct('ACLBindingRule', {
   ID: string,
   Description: string,
@@ -183,7 +186,7 @@ export const ACLBindingRule = struct('ACLBindingRule', {
 })
 export type ACLBindingRule = ReturnType<typeof ACLBindingRule.of>
 
-/** How far a secondary's copies are; `ReplicationType`: tokens or policies. */
+/** ACL replication status of a secondary datacenter. `ReplicationType` is tokens or policies. */
 export const ACLReplicationStatus = struct('ACLReplicationStatus', {
   Enabled: bool,
   Running: bool,

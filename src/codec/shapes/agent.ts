@@ -1,8 +1,8 @@
 /**
- * Services and checks as users define them for an agent: in request bodies of /v1/agent and in configuration files.
+ * Schemas of service and check definitions, as used in /v1/agent request bodies and in configuration files.
  *
- * What the catalog stores of them is in catalog.ts. Durations are text in JSON ("10s") and nanoseconds here. Reading
- * takes the documented snake_case spellings too (`snakeToDefinition()`), which files use and bodies may.
+ * The catalog's versions are in catalog.ts. Durations are strings in JSON ("10s") and nanoseconds in memory. Decoding
+ * also accepts the documented snake_case names (`snakeToDefinition()`), which files use and request bodies may use.
  */
 import { parseDuration } from '#base'
 import { goJsonError } from '../go-json.ts'
@@ -10,7 +10,7 @@ import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, wi
 import { ConnectProxyConfig, Locality, ServiceAddress, ServicePort, Weights } from './catalog.ts'
 import { waitNs } from './common.ts'
 
-/** Nanoseconds; text with a unit in JSON, or a number of nanoseconds. Faults come in Go's words. */
+/** Nanoseconds. JSON uses a string with a unit, or a number of nanoseconds. Errors use Go's wording. */
 const definitionDuration: Kind<number> = withJson(waitNs, {
   toJson: (value) => `${value}ns`,
   fromJson: (json) => {
@@ -32,7 +32,7 @@ const checkFields = {
   Args: list(string),
   HTTP: string,
   H2PING: string,
-  /** Null where it was not given, which means true. */
+  /** Null if unset, which means true. */
   H2PINGUseTLS: pointer(bool),
   Header: map(list(string)),
   Method: string,
@@ -62,11 +62,11 @@ const checkFields = {
   FailuresBeforeCritical: int,
 }
 
-/** A check of a service, as it stands in the service's `Check` or `Checks`. */
+/** A check embedded in a service definition's `Check` or `Checks`. */
 export const AgentCheckType = struct('CheckType', checkFields)
 export type AgentCheckType = ReturnType<typeof AgentCheckType.of>
 
-/** A check on its own: PUT /v1/agent/check/register, `check {}` in files. `ID` and `CheckID` are one. */
+/** A standalone check: PUT /v1/agent/check/register, or `check {}` in files. `ID` and `CheckID` are aliases. */
 export const AgentCheckDefinition = struct('CheckDefinition', {
   ...checkFields,
   ID: string,
@@ -75,7 +75,7 @@ export const AgentCheckDefinition = struct('CheckDefinition', {
 })
 export type AgentCheckDefinition = ReturnType<typeof AgentCheckDefinition.of>
 
-/** Whether a service speaks mTLS of the mesh itself, or the definition of a sidecar to register with it. */
+/** Marks a service as Connect-native (it handles mesh mTLS itself), or defines a sidecar to register with it. */
 export const AgentServiceConnect = struct('ServiceConnect', { Native: bool, SidecarService: pointer(any) })
 export type AgentServiceConnect = ReturnType<typeof AgentServiceConnect.of>
 
@@ -102,7 +102,10 @@ export const AgentServiceDefinition = struct('ServiceDefinition', {
 })
 export type AgentServiceDefinition = ReturnType<typeof AgentServiceDefinition.of>
 
-/** snake_case names that bodies may use, and what they stand for (`check_id` is none: it is refused, as recorded). */
+/**
+ * The snake_case aliases that request bodies may use. `check_id` is not an alias: Consul rejects it in the test
+ * vectors.
+ */
 const SNAKE_NAMES: Readonly<Record<string, string>> = {
   enable_tag_override: 'EnableTagOverride',
   tagged_addresses: 'TaggedAddresses',
@@ -138,13 +141,14 @@ const SNAKE_NAMES: Readonly<Record<string, string>> = {
   sidecar_service: 'SidecarService',
 }
 
-/** Values under these keys are the user's own: their keys are left as they are. */
+/** Values under these keys are user-defined, so their keys are not renamed. */
 const OPAQUE = new Set(['Meta', 'Config', 'Header', 'TaggedAddresses', 'SidecarService'])
 
 /**
- * The same definition with canonical names, for `fromJson()`. Unknown keys stay, so that they are refused by name.
+ * Converts a definition to canonical field names for `fromJson()`. Unknown keys are preserved, so that the error can
+ * name them.
  *
- * @param extra - more spellings that the caller takes, as files do (`check_id`, `id`)
+ * @param extra - additional aliases, such as those that files accept (`check_id`, `id`)
  */
 export function snakeToDefinition(value: unknown, extra: Readonly<Record<string, string>> = {}): unknown {
   if (Array.isArray(value)) return value.map((item: unknown) => snakeToDefinition(item, extra))

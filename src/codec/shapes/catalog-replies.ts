@@ -1,5 +1,5 @@
 /**
- * Replies of the catalog, of health, and of dumps.
+ * Response schemas of the catalog, health and dump RPCs.
  */
 
 import { bool, int, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema.ts'
@@ -15,29 +15,29 @@ import {
 import { queryMeta, raftIndex } from './common.ts'
 import { PeeredServiceName } from './config-entries-resolved.ts'
 
-/** Answers the list of nodes. */
+/** Response with the list of nodes. */
 export const IndexedNodes = struct('IndexedNodes', { Nodes: list(Node), ...queryMeta })
 export type IndexedNodes = ReturnType<typeof IndexedNodes.of>
-/** Answers the list of services: the name of each with the tags of all its instances. */
+/** Response with each service name and the tags of all its instances. */
 export const IndexedServices = struct('IndexedServices', { Services: map(list(string)), ...queryMeta })
 export type IndexedServices = ReturnType<typeof IndexedServices.of>
 export const ServiceName = struct('ServiceName', { Name: string })
-/** Answers the list of services by name alone. */
+/** Response with service names only. */
 export const IndexedServiceList = struct('IndexedServiceList', { Services: list(ServiceName), ...queryMeta })
 export type IndexedServiceList = ReturnType<typeof IndexedServiceList.of>
-/** Answers the catalog's list of the instances of a service, without their checks. */
+/** Response with the catalog instances of a service, without their checks. */
 export const IndexedServiceNodes = struct('IndexedServiceNodes', { ServiceNodes: list(ServiceNode), ...queryMeta })
 export type IndexedServiceNodes = ReturnType<typeof IndexedServiceNodes.of>
-/** Answers the services of a node, by ID; null when there is no such node. */
+/** Response with a node's services by ID, or null if the node does not exist. */
 export const IndexedNodeServices = struct('IndexedNodeServices', { NodeServices: pointer(NodeServices), ...queryMeta })
 export type IndexedNodeServices = ReturnType<typeof IndexedNodeServices.of>
-/** Answers the services of a node as a list. */
+/** Response with a node's services as a list. */
 export const IndexedNodeServiceList = struct('IndexedNodeServiceList', { NodeServices: NodeServiceList, ...queryMeta })
 export type IndexedNodeServiceList = ReturnType<typeof IndexedNodeServiceList.of>
-/** Answers every question for checks: of a node, of a service, or in a state. */
+/** Response to every check query: by node, by service or by state. */
 export const IndexedHealthChecks = struct('IndexedHealthChecks', { HealthChecks: list(HealthCheck), ...queryMeta })
 export type IndexedHealthChecks = ReturnType<typeof IndexedHealthChecks.of>
-/** Answers the health of a service: its instances with their nodes and checks. */
+/** Response to a service health query: the instances with their nodes and checks. */
 export const IndexedCheckServiceNodes = struct('IndexedCheckServiceNodes', {
   Nodes: list(CheckServiceNode),
   ...queryMeta,
@@ -62,7 +62,7 @@ export const GatewayService = struct('GatewayService', {
   AutoHostRewrite: jsonOmitEmpty(bool),
 })
 export type GatewayService = ReturnType<typeof GatewayService.of>
-/** Answers the dump of all instances, or of those of one kind. */
+/** Response with a dump of all instances, or of all instances of one kind. */
 export const IndexedNodesWithGateways = struct('IndexedNodesWithGateways', {
   Nodes: list(CheckServiceNode),
   ImportedNodes: list(CheckServiceNode),
@@ -70,7 +70,7 @@ export const IndexedNodesWithGateways = struct('IndexedNodesWithGateways', {
   ...queryMeta,
 })
 export type IndexedNodesWithGateways = ReturnType<typeof IndexedNodesWithGateways.of>
-/** Answers which services a gateway serves. */
+/** Response with the services linked to a gateway. */
 export const IndexedGatewayServices = struct('IndexedGatewayServices', { Services: list(GatewayService), ...queryMeta })
 export type IndexedGatewayServices = ReturnType<typeof IndexedGatewayServices.of>
 
@@ -82,24 +82,24 @@ export const ServiceInfo = struct('ServiceInfo', {
   GatewayService: pointer(GatewayService),
 })
 export type ServiceInfo = ReturnType<typeof ServiceInfo.of>
-/** Answers which instances are behind a gateway. */
+/** Response with the instances behind a gateway. */
 export const IndexedServiceDump = struct('IndexedServiceDump', { Dump: list(ServiceInfo), ...queryMeta })
 export type IndexedServiceDump = ReturnType<typeof IndexedServiceDump.of>
-/** Answers which services each peer may call, by the peer's name. */
+/** Response with the services exported to each peer, by peer name. */
 export const IndexedExportedServiceList = struct('IndexedExportedServiceList', {
   Services: map(list(ServiceName)),
   ...queryMeta,
 })
 export type IndexedExportedServiceList = ReturnType<typeof IndexedExportedServiceList.of>
 
-/** Answers which services of peers a service may call. */
+/** Response with the peers' services that a service may call. */
 export const IndexedPeeredServiceList = struct('IndexedPeeredServiceList', {
   Services: list(PeeredServiceName),
   ...queryMeta,
 })
 export type IndexedPeeredServiceList = ReturnType<typeof IndexedPeeredServiceList.of>
 
-/** A node with all that runs on it, for the UI and for dumps. */
+/** A node with its services and checks, for the UI and for dumps. */
 export const NodeInfo = struct('NodeInfo', {
   ID: string,
   Node: string,
@@ -112,7 +112,7 @@ export const NodeInfo = struct('NodeInfo', {
   Checks: list(HealthCheck),
 })
 export type NodeInfo = ReturnType<typeof NodeInfo.of>
-/** Answers the dump of all nodes with their services and checks. */
+/** Response with a dump of all nodes, including their services and checks. */
 export const IndexedNodeDump = struct('IndexedNodeDump', {
   Dump: list(NodeInfo),
   ImportedDump: list(NodeInfo),
@@ -120,7 +120,7 @@ export const IndexedNodeDump = struct('IndexedNodeDump', {
 })
 export type IndexedNodeDump = ReturnType<typeof IndexedNodeDump.of>
 
-/** How many of something are healthy; `Name` is empty where all nodes are meant. */
+/** Counts by health status. `Name` is empty in the summary of all nodes. */
 export const HealthSummary = struct('HealthSummary', {
   Name: jsonOmitEmpty(string),
   Total: int,
@@ -130,7 +130,7 @@ export const HealthSummary = struct('HealthSummary', {
 })
 export type HealthSummary = ReturnType<typeof HealthSummary.of>
 
-/** The health of the whole catalog in numbers. */
+/** Health counts for the whole catalog. */
 export const CatalogSummary = struct('CatalogSummary', {
   Nodes: list(HealthSummary),
   Services: list(HealthSummary),

@@ -1,12 +1,12 @@
 /**
- * Requests to the catalog and to health.
+ * Request schemas of the catalog and health RPCs.
  */
 
 import { bool, int, list, map, pointer, string, struct, wireOnly } from '../schema.ts'
 import { HealthCheck, Locality, NodeService } from './catalog.ts'
 import { QuerySource, queryOptions, raftIndex } from './common.ts'
 
-/** Asks for what belongs to one node: its services or its checks. */
+/** Queries the services or checks of one node. */
 export const NodeSpecificRequest = struct('NodeSpecificRequest', {
   Datacenter: string,
   Node: string,
@@ -16,7 +16,7 @@ export const NodeSpecificRequest = struct('NodeSpecificRequest', {
 })
 export type NodeSpecificRequest = ReturnType<typeof NodeSpecificRequest.of>
 
-/** Asks for the instances or the checks of one service, with the filters of the API. */
+/** Queries the instances or checks of one service, with the API's filters. */
 export const ServiceSpecificRequest = struct('ServiceSpecificRequest', {
   Datacenter: string,
   NodeMetaFilters: map(string),
@@ -37,7 +37,7 @@ export const ServiceSpecificRequest = struct('ServiceSpecificRequest', {
 })
 export type ServiceSpecificRequest = ReturnType<typeof ServiceSpecificRequest.of>
 
-/** Asks for all checks that are in one state; "any" stands for every state. */
+/** Queries all checks in one state. "any" matches every state. */
 export const ChecksInStateRequest = struct('ChecksInStateRequest', {
   Datacenter: string,
   NodeMetaFilters: map(string),
@@ -48,11 +48,11 @@ export const ChecksInStateRequest = struct('ChecksInStateRequest', {
 })
 export type ChecksInStateRequest = ReturnType<typeof ChecksInStateRequest.of>
 
-/** Asks for something of a datacenter as a whole. */
+/** A query whose only parameter is the datacenter. */
 export const PartitionSpecificRequest = struct('PartitionSpecificRequest', { Datacenter: string, ...queryOptions })
 export type PartitionSpecificRequest = ReturnType<typeof PartitionSpecificRequest.of>
 
-/** Asks for the instances of all services, or of those of one kind when `UseServiceKind` is set. */
+/** Queries the instances of all services, or of one service kind if `UseServiceKind` is set. */
 export const ServiceDumpRequest = struct('ServiceDumpRequest', {
   Datacenter: string,
   ServiceKind: string,
@@ -64,7 +64,7 @@ export const ServiceDumpRequest = struct('ServiceDumpRequest', {
 })
 export type ServiceDumpRequest = ReturnType<typeof ServiceDumpRequest.of>
 
-/** Registers a node and, in the same step, a service and checks on it. */
+/** Registers a node, and atomically a service and checks on that node. */
 export const RegisterRequest = struct('RegisterRequest', {
   Datacenter: string,
   ID: string,
@@ -83,7 +83,7 @@ export const RegisterRequest = struct('RegisterRequest', {
 })
 export type RegisterRequest = ReturnType<typeof RegisterRequest.of>
 
-/** Removes a service or a check, or the whole node when neither is named. */
+/** Deregisters a service or a check, or the whole node if neither is specified. */
 export const DeregisterRequest = struct('DeregisterRequest', {
   Datacenter: string,
   Node: string,
@@ -94,6 +94,6 @@ export const DeregisterRequest = struct('DeregisterRequest', {
 })
 export type DeregisterRequest = ReturnType<typeof DeregisterRequest.of>
 
-/** Asks for the names of all datacenters that are known. */
+/** Queries the names of all known datacenters. */
 export const DatacentersRequest = struct('DatacentersRequest', { ...queryOptions })
 export type DatacentersRequest = ReturnType<typeof DatacentersRequest.of>

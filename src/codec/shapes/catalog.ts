@@ -1,5 +1,5 @@
 /**
- * What the catalog holds: nodes, services with their proxies, checks, and instances of services.
+ * Schemas of catalog objects: nodes, service instances, proxy settings and checks.
  */
 
 import {
@@ -22,7 +22,7 @@ import { raftIndex } from './common.ts'
 
 export const Locality = struct('Locality', { Region: string, Zone: string })
 
-/** A node of the catalog. */
+/** A catalog node. */
 export const Node = struct('Node', {
   ID: string,
   Node: string,
@@ -37,20 +37,20 @@ export const Node = struct('Node', {
 })
 export type Node = ReturnType<typeof Node.of>
 
-/** An address of a service, one of its tagged addresses. */
+/** One of a service's tagged addresses. */
 export const ServiceAddress = struct('ServiceAddress', { Address: string, Port: int })
 export type ServiceAddress = ReturnType<typeof ServiceAddress.of>
-/** The weight of an instance in SRV records and for load balancing: while it passes, and while a check of it warns. */
+/** An instance's weights for SRV records and load balancing, in the passing and warning states. */
 export const Weights = struct('Weights', { Passing: int, Warning: int })
 export type Weights = ReturnType<typeof Weights.of>
-/** The weights of an instance that names none. */
+/** The weights of an instance that specifies none. */
 export const DEFAULT_WEIGHTS: Weights = Object.freeze(Weights.of({ Passing: 1, Warning: 1 }))
 
-/** One of several ports of a service. */
+/** A named port of a multi-port service. */
 export const ServicePort = struct('ServicePort', {
   Name: string,
   Port: int,
-  /** Whether it is the one that is called where none is named. */
+  /** Whether callers that name no port get this port. */
   Default: jsonOmitEmpty(bool),
 })
 export type ServicePort = ReturnType<typeof ServicePort.of>
@@ -79,16 +79,16 @@ export const AccessLogsConfig = struct('AccessLogsConfig', {
   JSONFormat: jsonOmitEmpty(string),
   TextFormat: jsonOmitEmpty(string),
 })
-/** Whether proxies log what they handle, where and in which form. */
+/** Access log settings for proxies: whether, where and in which format they log. */
 export type AccessLogsConfig = ReturnType<typeof AccessLogsConfig.of>
-/** A service that a proxy leads to, at an address of its own machine. */
+/** An upstream service, which the proxy exposes at a local address. */
 export const Upstream = struct('Upstream', {
   DestinationType: string,
   DestinationNamespace: jsonOmitEmpty(string),
   DestinationPartition: jsonOmitEmpty(string),
   DestinationPeer: jsonOmitEmpty(string),
   DestinationName: string,
-  /** The name of one of the service's ports; empty for the service as a whole. */
+  /** The name of one of the service's ports, or empty to address the service as a whole. */
   DestinationPort: wireOmitEmpty(jsonOmitEmpty(string)),
   Datacenter: string,
   LocalBindAddress: jsonOmitEmpty(string),
@@ -101,14 +101,14 @@ export const Upstream = struct('Upstream', {
   CentrallyConfigured: wireOnly(bool),
 })
 export type Upstream = ReturnType<typeof Upstream.of>
-/** What a proxy is registered with: the service that it stands for, its upstreams and its settings. */
+/** The `Proxy` block of a registration: the proxied service, its upstreams and proxy settings. */
 export const ConnectProxyConfig = struct('ConnectProxyConfig', {
   EnvoyExtensions: jsonOmitEmpty(list(any)),
   DestinationServiceName: jsonOmitEmpty(string),
   DestinationServiceID: jsonOmitEmpty(string),
   LocalServiceAddress: jsonOmitEmpty(string),
   LocalServicePort: jsonOmitEmpty(int),
-  /** The ports of the service that callers may name. */
+  /** The service ports that callers may select by name. */
   LocalServicePorts: wireOmitEmpty(jsonOmitEmpty(list(ServicePort))),
   LocalServiceSocketPath: jsonOmitEmpty(string),
   Mode: string,
@@ -121,7 +121,7 @@ export const ConnectProxyConfig = struct('ConnectProxyConfig', {
   AccessLogs: jsonOmitEmpty(AccessLogsConfig),
 })
 export type ConnectProxyConfig = ReturnType<typeof ConnectProxyConfig.of>
-/** How an instance takes part in the mesh, where no proxy is registered for it separately. */
+/** The `Connect` block of a registration: how an instance joins the mesh without a separately registered proxy. */
 export const ServiceConnect = struct('ServiceConnect', {
   Native: jsonOmitEmpty(bool),
   SidecarService: jsonOmitEmpty(pointer(any)),
@@ -129,7 +129,7 @@ export const ServiceConnect = struct('ServiceConnect', {
 })
 export type ServiceConnect = ReturnType<typeof ServiceConnect.of>
 
-/** An instance of a service, as it is registered on a node. */
+/** A service instance as registered on a node. */
 export const NodeService = struct('NodeService', {
   Kind: jsonOmitEmpty(string),
   ID: string,
@@ -139,7 +139,7 @@ export const NodeService = struct('NodeService', {
   TaggedAddresses: jsonOmitEmpty(map(ServiceAddress)),
   Meta: map(string),
   Port: jsonOmitEmpty(int),
-  /** All ports, where there are several; the default one is `Port` as well. */
+  /** All ports of a multi-port service. The default port is also in `Port`. */
   Ports: wireOmitEmpty(jsonOmitEmpty(list(ServicePort))),
   SocketPath: jsonOmitEmpty(string),
   Weights: pointer(Weights),
@@ -153,13 +153,13 @@ export const NodeService = struct('NodeService', {
 })
 export type NodeService = ReturnType<typeof NodeService.of>
 
-/** The tags of a service, which JSON shows as [] when they are nil. */
+/** Service tags. JSON shows nil as []. */
 const emptyListInJson: Kind<readonly string[] | null> = withJson(list(string), {
   toJson: (value) => value ?? [],
   fromJson: list(string).fromJson,
 })
 
-/** A check in the catalog: of one instance, or of the whole node when `ServiceID` is empty. */
+/** A catalog check: for one instance, or for the whole node if `ServiceID` is empty. */
 export const HealthCheck = struct('HealthCheck', {
   Node: string,
   CheckID: string,
@@ -180,7 +180,7 @@ export const HealthCheck = struct('HealthCheck', {
 })
 export type HealthCheck = ReturnType<typeof HealthCheck.of>
 
-/** An instance with its node and with all checks that decide about its health. */
+/** An instance with its node and all checks that determine its health. */
 export const CheckServiceNode = struct('CheckServiceNode', {
   Node: pointer(Node),
   Service: pointer(NodeService),
@@ -188,7 +188,7 @@ export const CheckServiceNode = struct('CheckServiceNode', {
 })
 export type CheckServiceNode = ReturnType<typeof CheckServiceNode.of>
 
-/** One instance as /v1/catalog/service shows it: node and service flattened. */
+/** An instance as /v1/catalog/service returns it, with node and service fields flattened. */
 export const ServiceNode = struct('ServiceNode', {
   ID: string,
   Node: string,

@@ -1,12 +1,12 @@
 /**
- * What a check does, as it travels with the check. Durations are nanoseconds on the wire and text in JSON.
+ * Schema of the definition that accompanies a catalog check. Durations are nanoseconds on the wire and strings in JSON.
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
 import { bool, jsonOmitEmpty, type Kind, list, map, string, struct, uint, withJson } from '../schema.ts'
 import { durationNs } from './common.ts'
 
-/** Nanoseconds; "10s" in JSON, where a bare number is nanoseconds too. */
+/** Nanoseconds. JSON uses "10s" or a number of nanoseconds. */
 export const jsonDuration: Kind<Nanoseconds> = withJson(durationNs, {
   toJson: formatDuration,
   fromJson: (json, path, options) => {
@@ -18,7 +18,7 @@ export const jsonDuration: Kind<Nanoseconds> = withJson(durationNs, {
   },
 })
 
-/** How a check is run, kept in the catalog for those who run checks of external services. */
+/** How to run a check. Stored in the catalog for tools that monitor external services. */
 export const HealthCheckDefinition = struct('HealthCheckDefinition', {
   Interval: jsonOmitEmpty(jsonDuration),
   OutputMaxSize: jsonOmitEmpty(uint),

@@ -1,17 +1,17 @@
 /**
- * Fields that most requests and replies share: query options, write options, the facts about an answer.
+ * Fields shared by most requests and responses: query options, write options and query metadata.
  *
  * Source: docs/protocol/rpc.md §6.
  */
 import type { Nanoseconds } from '#base'
 import { bool, capped, int, int64, type Kind, map, string, struct, wireOnly } from '../schema.ts'
 
-/** Nanoseconds on the wire, exact however many: for what is stored and given back. */
+/** A duration in nanoseconds, exact over the full 64-bit range. For values that are stored and returned. */
 export const durationNs: Kind<Nanoseconds> = { ...int64, kindName: 'duration' }
-/** How long to wait, or how old data may be, in nanoseconds; capped, since Consul asks with 10 years. */
+/** A wait time or maximum staleness in nanoseconds. Clamped, because Consul sends values as large as 10 years. */
 export const waitNs: Kind<number> = { ...capped, kindName: 'duration' }
 
-/** Who asks, for sorting by distance. */
+/** The origin of a query, for sorting results by network distance. */
 export const QuerySource = struct('QuerySource', {
   Datacenter: string,
   Segment: string,
@@ -22,7 +22,7 @@ export const QuerySource = struct('QuerySource', {
 })
 export type QuerySource = ReturnType<typeof QuerySource.of>
 
-/** How a read may be answered; flattened into each request. */
+/** Read options, embedded in each request. */
 export const queryOptions = {
   Token: string,
   MinQueryIndex: capped,
@@ -38,7 +38,7 @@ export const queryOptions = {
   AllowNotModifiedResponse: bool,
 }
 
-/** Facts about an answer; flattened into each reply, headers in HTTP. */
+/** Query metadata, embedded in each response. The HTTP API returns it as headers. */
 export const queryMeta = {
   Index: wireOnly(capped),
   LastContact: wireOnly(waitNs),
@@ -49,16 +49,16 @@ export const queryMeta = {
   ResultsFilteredByACLs: wireOnly(bool),
 }
 
-/** What a read says of itself: its token, how fresh the answer must be, and what it waits for. */
+/** The options of a read: its token, consistency mode and blocking query parameters. */
 export const QueryOptions = struct('QueryOptions', queryOptions)
 export type QueryOptions = ReturnType<typeof QueryOptions.of>
-/** What an answer says of itself: its index, and how fresh it is. */
+/** The metadata of a response: its index and staleness. */
 export const QueryMeta = struct('QueryMeta', queryMeta)
 export type QueryMeta = ReturnType<typeof QueryMeta.of>
 
 export const raftIndex = { CreateIndex: capped, ModifyIndex: capped }
 
-/** Asks for something of a whole datacenter that needs no other name. */
+/** A datacenter-wide query that needs no object name. */
 export const DCSpecificRequest = struct('DCSpecificRequest', {
   Datacenter: string,
   NodeMetaFilters: map(string),
@@ -68,10 +68,10 @@ export const DCSpecificRequest = struct('DCSpecificRequest', {
 })
 export type DCSpecificRequest = ReturnType<typeof DCSpecificRequest.of>
 
-/** A request that says nothing but how it may be answered. */
+/** A read request with only query options. */
 export const EmptyReadRequest = struct('EmptyReadRequest', { Datacenter: string, ...queryOptions })
 export type EmptyReadRequest = ReturnType<typeof EmptyReadRequest.of>
 
-/** The empty map `{}`: the reply of calls that have nothing to tell but that they worked. */
+/** The empty map `{}`, returned by RPCs that have no result. */
 export const Empty = struct('Empty', {})
 export type Empty = ReturnType<typeof Empty.of>

@@ -1,5 +1,5 @@
 /**
- * The API gateway: its listeners, the routes that bind to them, their certificates.
+ * Config entry schemas for the API gateway: listeners, the routes bound to them, and certificates.
  */
 import { deeper, type Kind, setKey } from '../kind.ts'
 import { pointer } from '../schema.ts'
@@ -35,7 +35,7 @@ const Status = record('Status', {
   ),
 })
 const ListenerPolicy = record('APIGatewayPolicy', { JWT: omit(pointer(JwtRequirement)) })
-/** The entry `api-gateway`: the listeners of a gateway, to which routes bind. */
+/** The `api-gateway` entry: a gateway's listeners, to which routes bind. */
 export const ApiGateway = record('APIGatewayConfigEntry', {
   Kind: constant('api-gateway'),
   Name: text,
@@ -60,7 +60,7 @@ export const ApiGateway = record('APIGatewayConfigEntry', {
 })
 export type ApiGateway = ReturnType<typeof ApiGateway.of>
 /**
- * A map whose keys are service names: on the wire each is a map of its own, `{Name}`. In JSON, and for readers here, text.
+ * A map keyed by service name. On the wire each key is itself a map, `{Name}`; in JSON and in memory it is a string.
  */
 const byServiceName: Kind<Readonly<Record<string, readonly Reference[] | null>> | null> = {
   ...map(list(Reference)),
@@ -84,7 +84,7 @@ const byServiceName: Kind<Readonly<Record<string, readonly Reference[] | null>> 
     return out
   },
 }
-/** The entry `bound-api-gateway`, which servers make: the routes and certificates that each listener really has. */
+/** The server-generated `bound-api-gateway` entry: the routes and certificates actually bound to each listener. */
 export const BoundApiGateway = record('BoundAPIGatewayConfigEntry', {
   Kind: constant('bound-api-gateway'),
   Name: text,
@@ -116,7 +116,7 @@ const HttpFilters = record('HTTPFilters', {
   JWT: omit(pointer(JwtRequirement)),
 })
 const HttpResponseFilters = record('HTTPResponseFilters', { Headers: HeaderFilters })
-/** The entry `http-route`: which HTTP requests of a listener go to which services. */
+/** The `http-route` entry: routes a listener's HTTP requests to services. */
 export const HttpRoute = record('HTTPRouteConfigEntry', {
   Kind: constant('http-route'),
   Name: text,
@@ -148,7 +148,7 @@ export const HttpRoute = record('HTTPRouteConfigEntry', {
   ...entryTail,
 })
 export type HttpRoute = ReturnType<typeof HttpRoute.of>
-/** The entry `tcp-route`: to which service the connections of a listener go. */
+/** The `tcp-route` entry: routes a listener's connections to a service. */
 export const TcpRoute = record('TCPRouteConfigEntry', {
   Kind: constant('tcp-route'),
   Name: text,
@@ -159,7 +159,7 @@ export const TcpRoute = record('TCPRouteConfigEntry', {
 })
 export type TcpRoute = ReturnType<typeof TcpRoute.of>
 
-/** The entry `inline-certificate`: a certificate and its key as PEM. The key is a secret. */
+/** The `inline-certificate` entry: a PEM certificate and its key. The key is a secret. */
 export const InlineCertificate = record('InlineCertificateConfigEntry', {
   Kind: constant('inline-certificate'),
   Name: text,
@@ -168,7 +168,7 @@ export const InlineCertificate = record('InlineCertificateConfigEntry', {
   ...entryTail,
 })
 export type InlineCertificate = ReturnType<typeof InlineCertificate.of>
-/** The entry `file-system-certificate`: paths of a certificate and its key on the gateway's machine. */
+/** The `file-system-certificate` entry: paths to a certificate and its key on the gateway's host. */
 export const FileSystemCertificate = record('FileSystemCertificateConfigEntry', {
   Kind: constant('file-system-certificate'),
   Name: text,

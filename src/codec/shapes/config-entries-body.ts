@@ -1,5 +1,5 @@
 /**
- * Bodies that are one raw string of further msgpack: types with a marshaller of their own.
+ * Codec for RPC bodies that wrap msgpack in one raw string, as types with a custom Go marshaller do.
  *
  * Source: docs/protocol/rpc.md §4.
  */

@@ -1,5 +1,5 @@
 /**
- * The compiled discovery chain: a graph of nodes from a service's name to targets, as it travels and as JSON shows it.
+ * Schemas of the compiled discovery chain: a graph from a service name to its targets.
  */
 import { bool, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema.ts'
 import { Locality } from './catalog.ts'
@@ -8,7 +8,7 @@ import { EnvoyExtension, FailoverPolicy, MeshGatewayMode, TransparentProxySettin
 import { LoadBalancer, ResolverSubset, ServiceRoute, ServiceSplit } from './config-entries-routing.ts'
 import { duration, durationNumber, float32 } from './config-entry-fields.ts'
 
-/** Instances that a chain can end at: a service, or a subset of it, in one datacenter. */
+/** A target of the chain: a service or service subset in one datacenter. */
 export const DiscoveryTarget = struct('DiscoveryTarget', {
   ConnectTimeout: duration,
   ID: string,
@@ -36,7 +36,7 @@ export const DiscoveryFailover = struct('DiscoveryFailover', {
   Policy: jsonOmitEmpty(pointer(FailoverPolicy)),
   Regions: jsonOmitEmpty(list(string)),
 })
-/** The end of a path through the chain: the target, and those that follow when it fails. */
+/** A resolver node, which ends a path through the chain: the target and its failover targets. */
 export const DiscoveryResolver = struct('DiscoveryResolver', {
   ConnectTimeout: duration,
   Default: jsonOmitEmpty(bool),
@@ -45,20 +45,20 @@ export const DiscoveryResolver = struct('DiscoveryResolver', {
   Failover: jsonOmitEmpty(pointer(DiscoveryFailover)),
 })
 export type DiscoveryResolver = ReturnType<typeof DiscoveryResolver.of>
-/** One route of a router node, and the node that its requests go to. */
+/** One route of a router node, and the next node for matching requests. */
 export const DiscoveryRoute = struct('DiscoveryRoute', {
   Definition: jsonOmitEmpty(pointer(ServiceRoute)),
   NextNode: jsonOmitEmpty(string),
 })
 export type DiscoveryRoute = ReturnType<typeof DiscoveryRoute.of>
-/** One share of a splitter node, and the node that it goes to. */
+/** One split of a splitter node, and its next node. */
 export const DiscoverySplit = struct('DiscoverySplit', {
   Definition: jsonOmitEmpty(pointer(ServiceSplit)),
   Weight: jsonOmitEmpty(float32),
   NextNode: jsonOmitEmpty(string),
 })
 export type DiscoverySplit = ReturnType<typeof DiscoverySplit.of>
-/** A node of the chain: a router, a splitter or a resolver, as `Type` says. */
+/** A chain node: a router, splitter or resolver, depending on `Type`. */
 export const DiscoveryGraphNode = struct('DiscoveryGraphNode', {
   Type: string,
   Name: string,
@@ -69,7 +69,7 @@ export const DiscoveryGraphNode = struct('DiscoveryGraphNode', {
 })
 export type DiscoveryGraphNode = ReturnType<typeof DiscoveryGraphNode.of>
 
-/** The whole chain of a service: nodes and targets by name, and the node where it starts. */
+/** A service's full discovery chain: nodes and targets by name, and the start node. */
 export const CompiledDiscoveryChain = struct('CompiledDiscoveryChain', {
   ServiceName: string,
   Namespace: string,
@@ -88,7 +88,7 @@ export const CompiledDiscoveryChain = struct('CompiledDiscoveryChain', {
 })
 export type CompiledDiscoveryChain = ReturnType<typeof CompiledDiscoveryChain.of>
 
-/** Asks for the chain of a service as one proxy sees it, with that proxy's own settings. */
+/** Queries a service's discovery chain, compiled with one proxy's overrides. */
 export const DiscoveryChainRequest = struct('DiscoveryChainRequest', {
   Name: string,
   EvaluateInDatacenter: string,
@@ -101,7 +101,7 @@ export const DiscoveryChainRequest = struct('DiscoveryChainRequest', {
   ...queryOptions,
 })
 export type DiscoveryChainRequest = ReturnType<typeof DiscoveryChainRequest.of>
-/** Answers DiscoveryChainRequest. */
+/** Response to DiscoveryChainRequest. */
 export const DiscoveryChainResponse = struct('DiscoveryChainResponse', {
   Chain: pointer(CompiledDiscoveryChain),
   ...queryMeta,

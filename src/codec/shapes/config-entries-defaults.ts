@@ -1,7 +1,7 @@
 /**
- * Defaults of the mesh: proxy-defaults, service-defaults, mesh.
+ * Config entry schemas for mesh defaults: proxy-defaults, service-defaults and mesh.
  *
- * Fields in the order in which Consul's JSON shows them.
+ * Fields are in the order of Consul's JSON.
  */
 import { withOlderForm } from '../older-form.ts'
 import { jsonOnly, pointer, wireOnly } from '../schema.ts'
@@ -41,7 +41,7 @@ export const TransparentProxySettings = record('TransparentProxyConfig', {
   OutboundListenerPort: omit(whole),
   DialedDirectly: omit(truth),
 })
-/** Whether and how proxies log what passes them. */
+/** Access log settings for proxies. */
 export const AccessLogs = record('AccessLogsConfig', {
   Enabled: omit(truth),
   DisableListenerLogs: omit(truth),
@@ -51,7 +51,7 @@ export const AccessLogs = record('AccessLogsConfig', {
   TextFormat: omit(text),
 })
 export type AccessLogs = ReturnType<typeof AccessLogs.of>
-/** An extension of Envoy with its arguments, which are passed on as they are. */
+/** An Envoy extension. Its arguments are passed through unchanged. */
 export const EnvoyExtension = record('EnvoyExtension', {
   Name: text,
   Required: truth,
@@ -66,12 +66,12 @@ export const FailoverPolicy = record('ServiceResolverFailoverPolicy', {
 })
 export const PrioritizeByLocality = record('ServiceResolverPrioritizeByLocality', { Mode: omit(text) })
 
-/** The entry `proxy-defaults`: settings of all proxies; its only name is "global". */
+/** The `proxy-defaults` entry: settings for all proxies. Its name is always "global". */
 export const ProxyDefaults = record('ProxyConfigEntry', {
   Kind: constant('proxy-defaults'),
   Name: text,
   Config: omit(opaque),
-  /** What `Config.protocol` says: told to readers of the wire, not asked from people. */
+  /** A copy of `Config.protocol`, sent on the wire but never set by users. */
   Protocol: wireOnly(text),
   Mode: omit(text),
   TransparentProxy: TransparentProxySettings,
@@ -98,7 +98,7 @@ export const PassiveHealthCheck = record('PassiveHealthCheck', {
   EnforcingConsecutive5xx: omit(pointer(natural)),
   MaxEjectionPercent: omit(pointer(natural)),
 })
-/** How proxies treat an upstream: its protocol, limits, and when an instance is left out. */
+/** Proxy settings for an upstream: protocol, connection limits and outlier detection. */
 export const UpstreamConfig = record('UpstreamConfig', {
   Name: omit(text),
   Peer: omit(text),
@@ -153,12 +153,12 @@ const serviceDefaults = record('ServiceConfigEntry', {
   ...entryTail,
 })
 const serviceDefaultsBytes = withOlderForm(serviceDefaults, {
-  // A secondary of Consul leaves out entries that have it.
+  // A Consul secondary datacenter does not replicate entries that have this field.
   field: 'RateLimits',
   beside: 'RateLimitsOfInstances',
   told: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),
 })
-/** The entry `service-defaults`: the protocol of a service, and settings for its proxies and for those who call it. */
+/** The `service-defaults` entry: a service's protocol, and settings for its proxies and its callers. */
 export const ServiceDefaults: typeof serviceDefaults = {
   ...serviceDefaults,
   write: serviceDefaultsBytes.write,
@@ -171,7 +171,7 @@ const DirectionalTls = record('MeshDirectionalTLSConfig', {
   TLSMaxVersion: omit(text),
   CipherSuites: omit(list(text)),
 })
-/** How proxies write requests anew before they look at them. */
+/** How proxies normalize requests before evaluating L7 rules. */
 export const RequestNormalization = record('RequestNormalizationMeshConfig', {
   InsecureDisablePathNormalization: truth,
   MergeSlashes: truth,
@@ -180,7 +180,7 @@ export const RequestNormalization = record('RequestNormalizationMeshConfig', {
 })
 export type RequestNormalization = ReturnType<typeof RequestNormalization.of>
 
-/** The entry `mesh`: settings of the whole mesh. It has no name, and its kind is in JSON only. */
+/** The `mesh` entry: mesh-wide settings. It has no name, and its kind appears only in JSON. */
 export const Mesh = record('MeshConfigEntry', {
   Kind: jsonOnly(constant('mesh')),
   TransparentProxy: record('TransparentProxyMeshConfig', { MeshDestinationsOnly: truth }),

@@ -1,8 +1,9 @@
 /**
- * Entries for gateways at the mesh's edge, for what is exported, and for keys of tokens. The API gateway: its own file.
+ * Config entry schemas for ingress and terminating gateways, exported services, sameness groups and JWT providers. The
+ * API gateway has a separate file.
  *
- * A datacenter keeps and passes on all of them, also those that it does not act on: reading leaves out entries of kinds
- * that are not declared.
+ * A datacenter stores and replicates all of these, even kinds that it does not act on. They must be declared, because
+ * decoding drops entries of undeclared kinds.
  */
 import { jsonOnly, pointer, bytes as rawBytes, withJson } from '../schema.ts'
 import { entryTail, PassiveHealthCheck } from './config-entries-defaults.ts'
@@ -50,9 +51,9 @@ const IngressListener = record('IngressListener', {
   TLS: omit(pointer(GatewayTls)),
   Services: list(IngressService),
 })
-/** A port of an ingress gateway and the services behind it. */
+/** An ingress gateway port and the services it exposes. */
 export type IngressListener = ReturnType<typeof IngressListener.of>
-/** The entry `ingress-gateway`: which services can be called from outside of the mesh, and on which ports. */
+/** The `ingress-gateway` entry: the services exposed outside the mesh, and their ports. */
 export const IngressGateway = record('IngressGatewayConfigEntry', {
   Kind: constant('ingress-gateway'),
   Name: text,
@@ -63,7 +64,7 @@ export const IngressGateway = record('IngressGatewayConfigEntry', {
 })
 export type IngressGateway = ReturnType<typeof IngressGateway.of>
 
-/** The entry `terminating-gateway`: which services outside of the mesh are called through the gateway. */
+/** The `terminating-gateway` entry: the external services reached through the gateway. */
 export const TerminatingGateway = record('TerminatingGatewayConfigEntry', {
   Kind: constant('terminating-gateway'),
   Name: text,
@@ -81,7 +82,10 @@ export const TerminatingGateway = record('TerminatingGatewayConfigEntry', {
 })
 export type TerminatingGateway = ReturnType<typeof TerminatingGateway.of>
 
-/** The entry `exported-services`: which services others may call. Like `sameness-group` it has no kind on the wire. */
+/**
+ * The `exported-services` entry: the services that peers and partitions may call. Like `sameness-group`, it has no kind
+ * on the wire.
+ */
 export const ExportedServices = record('ExportedServicesConfigEntry', {
   Kind: jsonOnly(constant('exported-services')),
   Name: text,
@@ -99,7 +103,7 @@ export const ExportedServices = record('ExportedServicesConfigEntry', {
   ...entryTail,
 })
 export type ExportedServices = ReturnType<typeof ExportedServices.of>
-/** The entry `sameness-group`: partitions and peers whose services of one name count as the same. */
+/** The `sameness-group` entry: partitions and peers in which services with the same name are treated as one service. */
 export const SamenessGroup = record('SamenessGroupConfigEntry', {
   Kind: jsonOnly(constant('sameness-group')),
   Name: text,
@@ -163,7 +167,7 @@ const Location = record('JWTLocation', {
   QueryParam: omit(pointer(record('JWTLocationQueryParam', { Name: omit(text) }))),
   Cookie: omit(pointer(record('JWTLocationCookie', { Name: omit(text) }))),
 })
-/** The entry `jwt-provider`: where the keys of an issuer of JSON Web Tokens are, and what a valid token has. */
+/** The `jwt-provider` entry: the location of a JWT issuer's keys, and the requirements for a valid token. */
 export const JwtProvider = record('JWTProviderConfigEntry', {
   Kind: constant('jwt-provider'),
   Name: omit(text),

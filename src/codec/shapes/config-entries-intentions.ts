@@ -1,5 +1,5 @@
 /**
- * Who may call whom: the config entry service-intentions, and intentions one by one, as the API shows them.
+ * Schemas of intentions: the service-intentions config entry, and individual intentions as the API returns them.
  */
 import { foldCase } from '#base'
 import { withOlderForm, withoutDatacenters } from '../older-form.ts'
@@ -22,7 +22,7 @@ import { entryTail } from './config-entries-defaults.ts'
 import { constant, list, map, moment, omit, record, text, truth, whole } from './config-entry-fields.ts'
 
 const JwtClaim = record('IntentionJWTClaimVerification', { Path: omit(list(text)), Value: omit(text) })
-/** The JSON Web Tokens that a request must carry: of which providers, and with which claims. */
+/** The JWTs that a request must carry: their providers and required claims. */
 export const JwtRequirement = record('IntentionJWTRequirement', {
   Providers: omit(
     list(pointer(record('IntentionJWTProvider', { Name: omit(text), VerifyClaims: omit(list(pointer(JwtClaim))) }))),
@@ -40,7 +40,7 @@ const HeaderPermission = record('IntentionHTTPHeaderPermission', {
   Invert: omit(truth),
   IgnoreCase: omit(truth),
 })
-/** Which HTTP requests a permission is about; all conditions that are set must hold. */
+/** Selects the HTTP requests that a permission applies to. All conditions that are set must match. */
 export const HttpPermission = record('IntentionHTTPPermission', {
   PathExact: omit(text),
   PathPrefix: omit(text),
@@ -49,7 +49,7 @@ export const HttpPermission = record('IntentionHTTPPermission', {
   Methods: omit(list(text)),
 })
 export type HttpPermission = ReturnType<typeof HttpPermission.of>
-/** Allows or denies a part of the HTTP requests of one source. */
+/** An L7 permission: allows or denies matching HTTP requests from one source. */
 export const IntentionPermission = record('IntentionPermission', {
   Action: text,
   HTTP: omit(pointer(HttpPermission)),
@@ -57,10 +57,10 @@ export const IntentionPermission = record('IntentionPermission', {
 })
 export type IntentionPermission = ReturnType<typeof IntentionPermission.of>
 
-/** One source of an intention's entry, and whether it may call the destination. */
+/** One source in a service-intentions entry, and whether it may call the destination. */
 export const SourceIntention = record('SourceIntention', {
   Name: text,
-  /** The datacenter that the callers are in; empty for callers of all. */
+  /** Restricts the source to callers in this datacenter. Empty matches all datacenters. */
   Datacenter: wireOmitEmpty(omit(text)),
   Action: omit(text),
   Permissions: omit(list(pointer(IntentionPermission))),
@@ -76,7 +76,10 @@ export const SourceIntention = record('SourceIntention', {
 })
 export type SourceIntention = ReturnType<typeof SourceIntention.of>
 
-/** Sources for who does not look at datacenters of callers: who is named with one is denied. Undefined where nobody is. */
+/**
+ * Downgrades sources for a consumer that ignores caller datacenters: any source with a datacenter is denied. Returns
+ * undefined if no source has one.
+ */
 export const sourcesWithoutDatacenters = (sources: ServiceIntentions['Sources']) =>
   withoutDatacenters(sources, {
     datacenterOf: ({ Datacenter }) => Datacenter,
@@ -99,11 +102,11 @@ const entryBytes = withOlderForm(entry, {
     return Sources && { ...value, Sources }
   },
 })
-/** The entry `service-intentions`: who may call the service that the entry is named after. */
+/** The `service-intentions` entry: the callers allowed or denied for the service that the entry is named after. */
 export const ServiceIntentions: typeof entry = { ...entry, write: entryBytes.write, read: entryBytes.read }
 export type ServiceIntentions = ReturnType<typeof ServiceIntentions.of>
 
-/** An intention as the API shows it: whether one source may call one destination. */
+/** An intention as the API returns it: whether one source may call one destination. */
 export const Intention = struct('Intention', {
   CreatedAt: jsonOmitEmpty(time),
   UpdatedAt: jsonOmitEmpty(time),
@@ -114,7 +117,7 @@ export const Intention = struct('Intention', {
   SourcePartition: jsonOmitEmpty(string),
   SourceNS: string,
   SourceName: string,
-  /** The datacenter that the callers are in; empty for callers of all. */
+  /** Restricts the source to callers in this datacenter. Empty matches all datacenters. */
   SourceDatacenter: wireOmitEmpty(jsonOmitEmpty(string)),
   DestinationPartition: jsonOmitEmpty(string),
   DestinationNS: string,
@@ -134,7 +137,7 @@ export const Intention = struct('Intention', {
 export type Intention = ReturnType<typeof Intention.of>
 
 const IntentionServiceName = struct('ServiceName', { Name: string })
-/** A change of one source of an entry. */
+/** A change to one source of an entry. */
 export const IntentionMutation = struct('IntentionMutation', {
   ID: string,
   Destination: IntentionServiceName,
@@ -147,12 +150,12 @@ const intentionRequest = struct('IntentionRequest', {
   Intention: pointer(Intention),
   Mutation: pointer(IntentionMutation),
   Token: string,
-  /** Asks that the stored intention still has the `ModifyIndex` of the one that is sent. */
+  /** Check-and-set: the stored intention must still have the `ModifyIndex` of the intention sent. */
   CAS: wireOmitEmpty(bool),
 })
 /**
- * Creates, changes or deletes an intention, as `Op` says. Whoever does not know datacenters of callers would do so with the
- * intention about callers of all, and is told an `Op` that nobody knows.
+ * Creates, updates or deletes an intention, depending on `Op`. A server that does not support caller datacenters would
+ * apply the change to the all-datacenters intention, so it receives an invalid `Op` instead.
  */
 export const IntentionRequest = withOlderForm(intentionRequest, {
   field: 'Op',
@@ -184,7 +187,7 @@ const IntentionQueryCheck = struct('IntentionQueryCheck', {
   SourcePartition: string,
   DestinationPartition: string,
   SourceType: string,
-  /** The datacenter of the caller; empty for the one that is asked. */
+  /** The caller's datacenter. Empty means the queried datacenter. */
   SourceDatacenter: wireOmitEmpty(string),
 })
 const IntentionQueryExact = struct('IntentionQueryExact', {
@@ -198,7 +201,7 @@ const IntentionQueryExact = struct('IntentionQueryExact', {
   SourceSamenessGroup: string,
   SourceDatacenter: wireOmitEmpty(string),
 })
-/** Asks for one intention by ID or names, for those that match a service, or whether a call is allowed. */
+/** Queries one intention by ID or by names, the intentions that match a service, or whether a call is allowed. */
 export const IntentionQueryRequest = struct('IntentionQueryRequest', {
   Datacenter: string,
   IntentionID: string,
@@ -222,7 +225,7 @@ const intentionsAnswer = struct('IndexedIntentions', {
   DataOrigin: string,
   ...queryMeta,
 })
-/** Answers with a list of intentions. */
+/** Response with a list of intentions. */
 export const IndexedIntentions = withOlderForm(intentionsAnswer, {
   field: 'Intentions',
   beside: 'IntentionsWithDatacenters',
@@ -237,7 +240,7 @@ const matchesAnswer = struct('IndexedIntentionMatches', {
   Matches: plainList(plainList(pointer(Intention))),
   ...queryMeta,
 })
-/** Answers which intentions match: one list for each service that was asked about. */
+/** Response with the matching intentions: one list per queried service. */
 export const IndexedIntentionMatches = withOlderForm(matchesAnswer, {
   field: 'Matches',
   beside: 'MatchesWithDatacenters',
@@ -248,6 +251,6 @@ export const IndexedIntentionMatches = withOlderForm(matchesAnswer, {
   },
 })
 export type IndexedIntentionMatches = ReturnType<typeof IndexedIntentionMatches.of>
-/** Answers whether a call is allowed. */
+/** Response to an intention check. */
 export const IntentionCheckResponse = struct('IntentionQueryCheckResponse', { Allowed: bool })
 export type IntentionCheckResponse = ReturnType<typeof IntentionCheckResponse.of>

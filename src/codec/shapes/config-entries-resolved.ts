@@ -1,5 +1,5 @@
 /**
- * What the proxy of one service is told by all defaults together: question and answer of ConfigEntry.ResolveServiceConfig.
+ * Request and response of ConfigEntry.ResolveServiceConfig: the merged defaults for one service's proxy.
  */
 import type { Kind } from '../kind.ts'
 import { any, list, map, string, struct } from '../schema.ts'
@@ -15,13 +15,13 @@ import {
   TransparentProxySettings,
 } from './config-entries-defaults.ts'
 
-/** The name of a service and, where it is imported, of the peer that it comes from. */
+/** A service name and, for an imported service, the name of its peer. */
 export const PeeredServiceName = struct('PeeredServiceName', {
   ServiceName: struct('ServiceName', { Name: string }),
   Peer: string,
 })
 export type PeeredServiceName = ReturnType<typeof PeeredServiceName.of>
-/** Asks for the settings of a service's proxy and of its upstreams. */
+/** Queries the resolved settings of a service's proxy and its upstreams. */
 export const ServiceConfigRequest = struct('ServiceConfigRequest', {
   Name: string,
   Datacenter: string,
@@ -51,7 +51,7 @@ const resolved = struct('ServiceConfigResponse', {
   ...queryMeta,
 })
 export type ServiceConfigResponse = ReturnType<typeof resolved.of>
-/** ConfigEntry.ResolveServiceConfig: the plain map, in a raw string. */
+/** Response to ConfigEntry.ResolveServiceConfig: a plain map wrapped in a raw string. */
 export const ServiceConfigResponse: Kind<ServiceConfigResponse> & { of: typeof resolved.of } = {
   ...rawBody('ServiceConfigResponse', resolved.zero, resolved.write, resolved.read),
   of: resolved.of,

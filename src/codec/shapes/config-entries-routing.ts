@@ -1,5 +1,5 @@
 /**
- * Where calls of a service go: service-router, service-splitter, service-resolver.
+ * Config entry schemas for traffic management: service-router, service-splitter and service-resolver.
  */
 import { pointer } from '../schema.ts'
 import { entryTail, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
@@ -17,7 +17,7 @@ import {
   truth,
 } from './config-entry-fields.ts'
 
-/** Headers that are added, set or removed on the way of a request or a response. */
+/** Headers to add, set or remove on a request or response. */
 export const HeaderModifiers = record('HTTPHeaderModifiers', {
   Add: omit(map(text)),
   Set: omit(map(text)),
@@ -40,7 +40,7 @@ const MatchQuery = record('ServiceRouteHTTPMatchQueryParam', {
   Exact: omit(text),
   Regex: omit(text),
 })
-/** Which HTTP requests a route is for; all conditions that are set must hold. */
+/** Selects the HTTP requests that a route applies to. All conditions that are set must match. */
 export const RouteHttpMatch = record('ServiceRouteHTTPMatch', {
   PathExact: omit(text),
   PathPrefix: omit(text),
@@ -52,7 +52,7 @@ export const RouteHttpMatch = record('ServiceRouteHTTPMatch', {
 })
 export type RouteHttpMatch = ReturnType<typeof RouteHttpMatch.of>
 export const RouteMatch = record('ServiceRouteMatch', { HTTP: omit(pointer(RouteHttpMatch)) })
-/** Where the requests of a route go, with their timeouts, retries and changed headers. */
+/** A route's destination, with its timeouts, retries and header changes. */
 export const RouteDestination = record('ServiceRouteDestination', {
   RequestTimeout: duration,
   IdleTimeout: duration,
@@ -69,14 +69,14 @@ export const RouteDestination = record('ServiceRouteDestination', {
   ResponseHeaders: omit(pointer(HeaderModifiers)),
 })
 export type RouteDestination = ReturnType<typeof RouteDestination.of>
-/** One route of a service-router; the first one that matches is taken. */
+/** One route of a service-router. The first matching route wins. */
 export const ServiceRoute = record('ServiceRoute', {
   Match: omit(pointer(RouteMatch)),
   Destination: omit(pointer(RouteDestination)),
 })
 export type ServiceRoute = ReturnType<typeof ServiceRoute.of>
 
-/** The entry `service-router`: sends HTTP requests to other services by path, header, query or method. */
+/** The `service-router` entry: routes HTTP requests to services by path, header, query or method. */
 export const ServiceRouter = record('ServiceRouterConfigEntry', {
   Kind: constant('service-router'),
   Name: text,
@@ -85,7 +85,7 @@ export const ServiceRouter = record('ServiceRouterConfigEntry', {
 })
 export type ServiceRouter = ReturnType<typeof ServiceRouter.of>
 
-/** A share of the requests, in percent, and where it goes. */
+/** A percentage of requests and its destination. */
 export const ServiceSplit = record('ServiceSplit', {
   Weight: float32,
   Service: omit(text),
@@ -96,7 +96,7 @@ export const ServiceSplit = record('ServiceSplit', {
   ResponseHeaders: omit(pointer(HeaderModifiers)),
 })
 export type ServiceSplit = ReturnType<typeof ServiceSplit.of>
-/** The entry `service-splitter`: divides the requests of a service between services or subsets. */
+/** The `service-splitter` entry: splits a service's traffic between services or subsets. */
 export const ServiceSplitter = record('ServiceSplitterConfigEntry', {
   Kind: constant('service-splitter'),
   Name: text,
@@ -105,10 +105,10 @@ export const ServiceSplitter = record('ServiceSplitterConfigEntry', {
 })
 export type ServiceSplitter = ReturnType<typeof ServiceSplitter.of>
 
-/** A named part of a service's instances, chosen by a filter. */
+/** A named subset of a service's instances, selected by a filter. */
 export const ResolverSubset = record('ServiceResolverSubset', { Filter: omit(text), OnlyPassing: omit(truth) })
 export type ResolverSubset = ReturnType<typeof ResolverSubset.of>
-/** Another service, subset or datacenter that is called instead of this one. */
+/** Redirects calls to another service, subset or datacenter. */
 export const ResolverRedirect = record('ServiceResolverRedirect', {
   Service: omit(text),
   ServiceSubset: omit(text),
@@ -119,7 +119,7 @@ export const ResolverRedirect = record('ServiceResolverRedirect', {
   SamenessGroup: omit(text),
 })
 export type ResolverRedirect = ReturnType<typeof ResolverRedirect.of>
-/** One place to fail over to; what is empty stays as it is for the service itself. */
+/** One failover target. Empty fields default to the original service's values. */
 export const FailoverTarget = record('ServiceResolverFailoverTarget', {
   Service: omit(text),
   ServiceSubset: omit(text),
@@ -129,7 +129,7 @@ export const FailoverTarget = record('ServiceResolverFailoverTarget', {
   Peer: omit(text),
 })
 export type FailoverTarget = ReturnType<typeof FailoverTarget.of>
-/** Where calls go when a service, or a subset of it, has no healthy instance. */
+/** Failover settings, used when a service or subset has no healthy instance. */
 export const ResolverFailover = record('ServiceResolverFailover', {
   Service: omit(text),
   ServiceSubset: omit(text),
@@ -150,7 +150,7 @@ const HashPolicy = record('HashPolicy', {
   SourceIP: omit(truth),
   Terminal: omit(truth),
 })
-/** How proxies choose among the instances of a service. */
+/** The load-balancing policy across a service's instances. */
 export const LoadBalancer = record('LoadBalancer', {
   Policy: omit(text),
   RingHashConfig: omit(
@@ -161,7 +161,7 @@ export const LoadBalancer = record('LoadBalancer', {
 })
 export type LoadBalancer = ReturnType<typeof LoadBalancer.of>
 
-/** The entry `service-resolver`: which instances a service's name stands for, and what happens when they fail. */
+/** The `service-resolver` entry: the instances that a service name resolves to, and their failover. */
 export const ServiceResolver = record('ServiceResolverConfigEntry', {
   ConnectTimeout: duration,
   RequestTimeout: duration,

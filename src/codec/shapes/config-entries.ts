@@ -1,8 +1,8 @@
 /**
- * Config entries of every kind, and the calls that carry them.
+ * The union of all config entry kinds, and the RPC bodies that carry them.
  *
- * These calls have bodies of their own: one raw string that holds further values, the kind before the entry, because a
- * reader has to know which type to make. proxy-defaults is wrapped once more wherever it stands.
+ * These RPCs use a custom body: one raw string of further msgpack values, with the kind before the entry so that the
+ * decoder knows which type to create. proxy-defaults is always wrapped in an additional raw string.
  *
  * Source: docs/protocol/rpc.md §4.
  */
@@ -33,7 +33,7 @@ import { ServiceIntentions } from './config-entries-intentions.ts'
 import { ServiceResolver, ServiceRouter, ServiceSplitter } from './config-entries-routing.ts'
 import type { LenientReadOptions, ReadProblems } from './config-entry-fields.ts'
 
-/** The entry of each kind. The order is that in which Consul 1.21 names the kinds it knows. */
+/** The schema of each kind, in the order in which Consul 1.21 lists its kinds. */
 export const ENTRY_STRUCTS = {
   'service-defaults': ServiceDefaults,
   'proxy-defaults': ProxyDefaults,
@@ -55,42 +55,45 @@ export const ENTRY_STRUCTS = {
   'jwt-provider': JwtProvider,
 }
 
-/** The kinds of config entries, as their field `Kind` has them. */
+/** The values of a config entry's `Kind` field. */
 export type ConfigEntryKind = keyof typeof ENTRY_STRUCTS
-/** The entry of one kind. */
+/** The entry type for one kind. */
 export type EntryOf<K extends ConfigEntryKind> = ReturnType<(typeof ENTRY_STRUCTS)[K]['of']>
-/** A config entry of any kind; `Kind` tells which. */
+/** A config entry of any kind, discriminated by `Kind`. */
 export type ConfigEntry = { readonly [K in ConfigEntryKind]: EntryOf<K> }[ConfigEntryKind]
 
 export const CONFIG_ENTRY_KINDS: readonly ConfigEntryKind[] = Object.keys(ENTRY_STRUCTS).filter(isConfigEntryKind)
 
-/** Says whether there is a kind of this name. */
+/** Whether `kind` is a known config entry kind. */
 export function isConfigEntryKind(kind: string): kind is ConfigEntryKind {
   return Object.hasOwn(ENTRY_STRUCTS, kind)
 }
 
-/** The struct of a kind. An entry's own kind says which it belongs to, so any of them may be handed to it. */
+/** Returns the schema of a kind. The cast is safe because callers pass the entry's own kind. */
 function structOf(kind: ConfigEntryKind): Struct<ConfigEntry> {
   return ENTRY_STRUCTS[kind] as Struct<ConfigEntry>
 }
 
-/** The name under which an entry is kept; `mesh` has none of its own, and `proxy-defaults` need not say its. */
+/**
+ * Returns the name that an entry is stored under. `mesh` has no name field, and the name of `proxy-defaults` is
+ * optional.
+ */
 export function configEntryName(entry: ConfigEntry): string {
   if (entry.Kind === 'proxy-defaults') return entry.Name || 'global'
   return entry.Kind === 'mesh' ? 'mesh' : entry.Name
 }
 
-/** The fields of a kind of entry, for schemas of custom resources. */
+/** Returns the fields of an entry kind, for generating CRD schemas. */
 export function configEntryFields(kind: ConfigEntryKind): Readonly<Record<string, Kind<unknown>>> {
   return structOf(kind).fields
 }
 
-/** The JSON of an entry as the API shows it. */
+/** Converts an entry to its API JSON. */
 export function configEntryToJson(entry: ConfigEntry): unknown {
   return structOf(entry.Kind).toJson(entry)
 }
 
-/** Reads the JSON of an entry, leniently; what could not be read is in `problems`. */
+/** Decodes an entry leniently from JSON and collects decoding errors in `problems`. */
 export function configEntryFromJson(
   kind: ConfigEntryKind,
   json: unknown,
@@ -116,7 +119,7 @@ function readEntry(kind: ConfigEntryKind, reader: MsgpackReader, depth: number):
   return kind === 'proxy-defaults' ? wrappedProxyDefaults.read(reader, depth) : structOf(kind).read(reader, depth)
 }
 
-/** The bytes of one entry, for stores and hashes. Its kind may be missing in them: whoever reads them has to know it. */
+/** Encodes one entry for storage or hashing. The bytes may not include the kind, so the decoder must know it. */
 export function encodeConfigEntry(entry: ConfigEntry): Buffer {
   return encode(structOf(entry.Kind), entry)
 }
@@ -126,7 +129,7 @@ export function decodeConfigEntry(kind: ConfigEntryKind, encoded: Uint8Array): C
   return structOf(kind).read(new MsgpackReader(encoded), 0)
 }
 
-/** An entry whose kind was told before it; null where it is nil or of a kind that is not known here. */
+/** Codec for an entry whose kind precedes it in the stream. Decodes to null for nil or an unknown kind. */
 const entryOf = (kind: string): Kind<ConfigEntry | null> => ({
   kindName: 'ConfigEntry',
   zero: () => null,
@@ -142,7 +145,7 @@ const entryOf = (kind: string): Kind<ConfigEntry | null> => ({
   fromJson: () => null,
 })
 
-/** Reads an entry without its schema, so that one that cannot be read can still be named. */
+/** Decodes an entry without its schema, so that an undecodable entry can still be identified. */
 function untypedEntry(reader: MsgpackReader): MsgpackValue {
   const Kind = reader.string()
   const entry = (Kind === 'proxy-defaults' ? reader.within() : reader).value()
@@ -157,14 +160,14 @@ const requestBody = (kind: string) =>
   struct('ConfigEntryRequest', { Op: string, Datacenter: string, Entry: entryOf(kind), Token: string })
 
 export interface ConfigEntryRequest {
-  /** Kept beside the entry: a kind that is not known here has no entry. */
+  /** Separate from the entry, because `Entry` is null for an unknown kind. */
   readonly Kind: string
   readonly Op: string
   readonly Datacenter: string
   readonly Entry: ConfigEntry | null
   readonly Token: string
 }
-/** Asks ConfigEntry.Apply or Delete; `Op` is upsert, cas, upsert-with-status, delete or delete-cas. */
+/** Request for ConfigEntry.Apply and Delete. `Op` is upsert, cas, upsert-with-status, delete or delete-cas. */
 export const ConfigEntryRequest: Kind<ConfigEntryRequest> = rawBody<ConfigEntryRequest>(
   'ConfigEntryRequest',
   () => ({ Kind: '', ...requestBody('').zero() }),
@@ -179,7 +182,7 @@ export const ConfigEntryRequest: Kind<ConfigEntryRequest> = rawBody<ConfigEntryR
 )
 
 export type ConfigEntryResponse = QueryMeta & { readonly Entry: ConfigEntry | null }
-/** Answers ConfigEntry.Get with the kind, which is empty when there is no entry, the entry, and facts about the answer. */
+/** Response to ConfigEntry.Get: the kind (empty if not found), the entry, and query metadata. */
 export const ConfigEntryResponse: Kind<ConfigEntryResponse> = rawBody<ConfigEntryResponse>(
   'ConfigEntryResponse',
   () => ({ Entry: null, ...QueryMeta.zero() }),
@@ -202,7 +205,7 @@ export interface IndexedConfigEntries extends QueryMeta {
   readonly Kind: string
   readonly Entries: readonly ConfigEntry[] | null
 }
-/** Answers ConfigEntry.List with the number of entries, their kind, and then all of them. */
+/** Response to ConfigEntry.List: the entry count, the kind, then the entries. */
 export const IndexedConfigEntries: Kind<IndexedConfigEntries> = rawBody<IndexedConfigEntries>(
   'IndexedConfigEntries',
   () => ({ Kind: '', Entries: null, ...QueryMeta.zero() }),
@@ -220,7 +223,9 @@ export const IndexedConfigEntries: Kind<IndexedConfigEntries> = rawBody<IndexedC
 )
 
 export type IndexedGenericConfigEntries = QueryMeta & { readonly Entries: readonly ConfigEntry[] }
-/** Answers ConfigEntry.ListAll with the number, and kind and entry of each. Reading leaves out entries of unknown kinds. */
+/**
+ * Response to ConfigEntry.ListAll: the entry count, then each kind and entry. Decoding drops entries of unknown kinds.
+ */
 export const IndexedGenericConfigEntries: Kind<IndexedGenericConfigEntries> = rawBody<IndexedGenericConfigEntries>(
   'IndexedGenericConfigEntries',
   () => ({ Entries: [], ...QueryMeta.zero() }),
@@ -242,7 +247,7 @@ export const IndexedGenericConfigEntries: Kind<IndexedGenericConfigEntries> = ra
   },
 )
 
-/** Asks for the entry of a kind and name, or for all entries of a kind. */
+/** Queries one entry by kind and name, or all entries of a kind. */
 export const ConfigEntryQuery = struct('ConfigEntryQuery', {
   Kind: string,
   Name: string,
@@ -250,13 +255,13 @@ export const ConfigEntryQuery = struct('ConfigEntryQuery', {
   ...queryOptions,
 })
 export type ConfigEntryQuery = ReturnType<typeof ConfigEntryQuery.of>
-/** Asks for all entries of several kinds. */
+/** Queries all entries of several kinds. */
 export const ConfigEntryListAllRequest = struct('ConfigEntryListAllRequest', {
   Kinds: list(string),
   Datacenter: string,
   ...queryOptions,
 })
 export type ConfigEntryListAllRequest = ReturnType<typeof ConfigEntryListAllRequest.of>
-/** Answers a delete; `Deleted` is false when a check-and-set index did not match. */
+/** Response to a delete. `Deleted` is false if a check-and-set index did not match. */
 export const ConfigEntryDeleteResponse = struct('ConfigEntryDeleteResponse', { Deleted: bool })
 export type ConfigEntryDeleteResponse = ReturnType<typeof ConfigEntryDeleteResponse.of>

@@ -1,9 +1,9 @@
 /**
- * Kinds of the fields of config entries: strict on the wire, lenient in JSON.
+ * Field codecs for config entries: strict in msgpack, lenient when reading JSON.
  *
- * People write entries as JSON and HCL, in CamelCase and snake_case, numbers as text, one block where a list is meant;
- * Consul takes all of that. What cannot be taken is collected, all of it, because a person repairs a file in one go.
- * The wire and the JSON that is shown are those of schema.ts.
+ * Users write entries in JSON and HCL, in CamelCase or snake_case, with numbers as strings and a single block in place
+ * of a list, and Consul accepts all of these. Errors are collected rather than thrown, so that a user can fix a file in
+ * one pass. The msgpack encoding and the JSON output are the same as in schema.ts.
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
@@ -12,13 +12,13 @@ import { type JsonReadOptions, type Kind, setKey } from '../kind.ts'
 import type { MsgpackValue } from '../msgpack-value.ts'
 import * as schema from '../schema.ts'
 
-/** What was wrong with a body: keys that no field has, and values that no field can hold, both with their paths. */
+/** Decoding problems, with their paths: unknown keys and invalid values. */
 export interface ReadProblems {
   readonly unknown: string[]
   readonly errors: string[]
 }
 
-/** Makes the kinds of this file collect problems and read on, where they would throw at the first one. */
+/** Makes these codecs collect problems and continue instead of throwing at the first one. */
 export interface LenientReadOptions extends JsonReadOptions {
   readonly problems: ReadProblems
 }
@@ -56,7 +56,7 @@ function unparsable(options: JsonReadOptions, path: string, as: string, call: st
   report(options, `cannot parse '${path}' as ${as}: strconv.${call}: parsing ${JSON.stringify(text)}: invalid syntax`)
 }
 
-/** Text; numbers and booleans are taken for it. */
+/** A string. Numbers and booleans are converted. */
 export const text: Kind<string> = lenient(schema.string, (json, path, options) => {
   if (!isScalar(json)) unconvertible(options, path, 'string', json)
   else return typeof json === 'boolean' ? (json ? '1' : '0') : String(json)
@@ -88,7 +88,7 @@ function readNumber(json: unknown, path: string, options: JsonReadOptions, type:
   return 0
 }
 
-/** A whole number; digits behind the point are cut off. */
+/** An integer. A fractional part is truncated. */
 export const whole: Kind<number> = lenient(schema.int, (json, path, options) => {
   const number = Math.trunc(readNumber(json, path, options, 'int', 'ParseInt'))
   if (Number.isSafeInteger(number)) return number
@@ -103,7 +103,7 @@ export const natural: Kind<number> = lenient(schema.uint, (json, path, options) 
   return 0
 })
 
-/** The index of a write; one beyond 2^53 is capped. */
+/** A write index, clamped at 2^53. */
 export const naturalIndex: Kind<number> = { ...natural, read: schema.capped.read }
 
 /** Hashes use all 64 bits. */
@@ -165,10 +165,10 @@ export const moment: Kind<string> = lenient(schema.time, (json, path, options) =
   }
 })
 
-/** Left out of JSON when empty. */
+/** Omits a field from JSON when it is empty. */
 export const omit = <T>(kind: Kind<T>): Kind<T> => schema.jsonOmitEmpty(kind)
 
-/** A list; a single value stands for a list of one. */
+/** A list. A single value is accepted as a list of one. */
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
   return lenient(schema.list(item), (json, path, options) => {
     const items: readonly unknown[] = Array.isArray(json) ? json : [json]
@@ -176,7 +176,7 @@ export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
   })
 }
 
-/** A map; a list of maps (repeated blocks of HCL) is merged. */
+/** A map. A list of maps (repeated HCL blocks) is merged. */
 export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> {
   return lenient(schema.map(item), (json, path, options) => {
     const out: Record<string, T> = {}
@@ -197,10 +197,10 @@ function isObject(json: unknown): json is Readonly<Record<string, unknown>> {
   return typeof json === 'object' && json !== null && !Array.isArray(json)
 }
 
-/** The name that all spellings of a key have in common: MeshGateway, meshGateway, mesh_gateway. */
+/** Normalizes a key so that MeshGateway, meshGateway and mesh_gateway are equal. */
 const spelling = (key: string) => key.replaceAll('_', '').toLowerCase()
 
-/** A struct whose JSON is read leniently. Fields in JSON order. */
+/** A struct that is decoded leniently from JSON. List the fields in JSON order. */
 export function record<F extends Readonly<Record<string, Kind<unknown>>>>(
   name: string,
   declared: F,
@@ -231,7 +231,7 @@ export function record<F extends Readonly<Record<string, Kind<unknown>>>>(
   return { ...base, fromJson: read }
 }
 
-/** Maps without a schema, as people give them to Envoy. */
+/** A schemaless map, such as user-supplied Envoy configuration. */
 export const opaque: Kind<Readonly<Record<string, MsgpackValue>> | null> = lenient(
   schema.map(schema.any),
   (json, path, options) => {
@@ -242,7 +242,7 @@ export const opaque: Kind<Readonly<Record<string, MsgpackValue>> | null> = lenie
   },
 )
 
-/** A nil inside an opaque map makes Consul 1.21 panic, so none is ever taken in. Integers are floats there. */
+/** Drops nulls, because a nil inside an opaque map makes Consul 1.21 panic. Also converts integers to floats. */
 function withoutNull(json: unknown): unknown {
   if (typeof json === 'bigint') return Number(json)
   if (Array.isArray(json)) return json.filter((item) => !isNothing(item)).map(withoutNull)
@@ -254,7 +254,7 @@ function withoutNull(json: unknown): unknown {
   return out
 }
 
-/** The kind of an entry: a field of JSON and, for most kinds, of the wire, where some callers leave it empty. */
+/** An entry's `Kind` field. It appears in JSON and, for most kinds, on the wire, where some clients leave it empty. */
 export function constant<K extends string>(value: K): Kind<K> {
   return {
     kindName: 'string',

@@ -1,5 +1,5 @@
 /**
- * The certificate authority of the mesh on the wire and in JSON: roots, issued certificates, configuration, requests.
+ * Schemas of the mesh CA: roots, issued certificates, configuration and requests.
  *
  * Source: docs/protocol/rpc.md §10 "ConnectCA", docs/protocol/federation.md §9, §12.
  */
@@ -21,15 +21,19 @@ import {
 } from '../schema.ts'
 import { queryMeta, raftIndex } from './common.ts'
 
-/** One root and the intermediates that lead to it. `SigningCert` and `SigningKey` are always empty between servers. */
+/**
+ * A CA root and the intermediates that chain to it. `SigningCert` and `SigningKey` are always empty between servers.
+ */
 export const CARoot = struct('CARoot', {
   /** SHA-1 of the certificate, lower-case hex with colons. */
   ID: string,
   Name: string,
   SerialNumber: uint64,
-  /** Key identifier of what signs leafs here: the root's, or in a secondary the intermediate's. */
+  /**
+   * Key ID of the certificate that signs leaf certificates: the root, or the intermediate in a secondary datacenter.
+   */
   SigningKeyID: string,
-  /** The cluster id. */
+  /** The cluster ID. */
   ExternalTrustDomain: string,
   NotBefore: time,
   NotAfter: time,
@@ -45,19 +49,22 @@ export const CARoot = struct('CARoot', {
 })
 export type CARoot = ReturnType<typeof CARoot.of>
 
-/** Answers with the roots of the mesh's CA; `ActiveRootID` names the one that signs now. */
+/** Response with the mesh CA's roots. `ActiveRootID` identifies the current signing root. */
 export const IndexedCARoots = struct('IndexedCARoots', {
   ActiveRootID: string,
   TrustDomain: string,
   Roots: list(CARoot),
-  /** The ID of the datacenter's data set, and of the one in which its data began; the latter is empty where that is not known. Hanse's own. */
+  /**
+   * Hanse extension: the ID of the datacenter's data set, and of the data set that its data originated in (empty if
+   * unknown).
+   */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
   ...queryMeta,
 })
 export type IndexedCARoots = ReturnType<typeof IndexedCARoots.of>
 
-/** Asks an agent whether a program may take a connection to `Target` from who has a certificate with this URI. */
+/** Checks with an agent whether a client certificate with this URI may connect to `Target`. */
 export const ConnectAuthorizeRequest = struct('ConnectAuthorizeRequest', {
   Target: string,
   ClientCertURI: string,
@@ -65,7 +72,7 @@ export const ConnectAuthorizeRequest = struct('ConnectAuthorizeRequest', {
 })
 export type ConnectAuthorizeRequest = ReturnType<typeof ConnectAuthorizeRequest.of>
 
-/** Arguments of ConnectCA.Sign, AutoEncrypt.Sign and ConnectCA.SignIntermediate; the last one's reply is PEM text. */
+/** Request for ConnectCA.Sign, AutoEncrypt.Sign and ConnectCA.SignIntermediate. SignIntermediate returns PEM text. */
 export const CASignRequest = struct('CASignRequest', {
   Datacenter: string,
   CSR: string,
@@ -73,11 +80,14 @@ export const CASignRequest = struct('CASignRequest', {
 })
 export type CASignRequest = ReturnType<typeof CASignRequest.of>
 
-/** A signed leaf: of a service, an agent, a server or a gateway (`Kind`). The private key is only in agents' answers. */
+/**
+ * A signed leaf certificate for a service, agent, server or gateway (`Kind`). Only agent responses include the private
+ * key.
+ */
 export const IssuedCert = struct('IssuedCert', {
   /** Hex bytes with colons: "0d", "01:2c". */
   SerialNumber: string,
-  /** The leaf and the certificates that lead to the root, in the order of a TLS handshake. */
+  /** The leaf certificate and its chain to the root, in TLS handshake order. */
   CertPEM: string,
   PrivateKeyPEM: jsonOmitEmpty(string),
   Service: jsonOmitEmpty(string),
@@ -93,18 +103,18 @@ export const IssuedCert = struct('IssuedCert', {
 })
 export type IssuedCert = ReturnType<typeof IssuedCert.of>
 
-/** The reply of AutoEncrypt.Sign: what a client agent needs to speak to the servers. */
+/** Response to AutoEncrypt.Sign: the credentials that a client agent needs to connect to the servers. */
 export const SignedResponse = struct('SignedResponse', {
   IssuedCert,
   ConnectCARoots: IndexedCARoots,
-  /** PEM of the authorities that the servers' own certificates are of. */
+  /** PEM of the CAs that issued the servers' own certificates. */
   ManualCARoots: list(string),
   GossipKey: string,
   VerifyServerHostname: bool,
 })
 export type SignedResponse = ReturnType<typeof SignedResponse.of>
 
-/** The provider and its settings. The cluster id travels between servers only. */
+/** The CA provider and its settings. The cluster ID is sent only between servers. */
 export const CAConfiguration = struct('CAConfiguration', {
   ClusterID: wireOnly(string),
   Provider: string,
@@ -115,7 +125,7 @@ export const CAConfiguration = struct('CAConfiguration', {
 })
 export type CAConfiguration = ReturnType<typeof CAConfiguration.of>
 
-/** What the built-in provider keeps; nil in every request of one server to another. */
+/** State of the built-in CA provider. Always nil in requests between servers. */
 export const CAConsulProviderState = struct('CAConsulProviderState', {
   ID: string,
   PrivateKey: string,
@@ -125,7 +135,7 @@ export const CAConsulProviderState = struct('CAConsulProviderState', {
 })
 export type CAConsulProviderState = ReturnType<typeof CAConsulProviderState.of>
 
-/** Arguments of ConnectCA.ConfigurationSet: only `Config`, `Datacenter` and `Token` are filled. */
+/** Request for ConnectCA.ConfigurationSet. Only `Config`, `Datacenter` and `Token` are set. */
 export const CARequest = struct('CARequest', {
   Op: string,
   Index: uint,

@@ -4,7 +4,7 @@
 import { float, jsonOmitEmpty, list, pointer, string, struct } from '../schema.ts'
 import { queryMeta } from './common.ts'
 
-/** A position; seconds in every dimension. */
+/** A network coordinate. All dimensions are in seconds. */
 export const Coordinate = struct('Coordinate', { Vec: list(float), Error: float, Adjustment: float, Height: float })
 export type Coordinate = ReturnType<typeof Coordinate.of>
 
@@ -27,11 +27,11 @@ export const CoordinateUpdateRequest = struct('CoordinateUpdateRequest', {
 })
 export type CoordinateUpdateRequest = ReturnType<typeof CoordinateUpdateRequest.of>
 
-/** Answers with the coordinates of nodes. */
+/** Response with node coordinates. */
 export const IndexedCoordinates = struct('IndexedCoordinates', { Coordinates: list(NodeCoordinate), ...queryMeta })
 export type IndexedCoordinates = ReturnType<typeof IndexedCoordinates.of>
 
-/** The coordinates of the servers of one datacenter, in the space of the WAN pool. */
+/** The WAN pool coordinates of one datacenter's servers. */
 export const DatacenterMap = struct('DatacenterMap', {
   Datacenter: string,
   AreaID: string,

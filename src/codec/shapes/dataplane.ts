@@ -1,5 +1,5 @@
 /**
- * Messages of the gRPC services by which programs beside Envoy, such as Consul's dataplane, ask a server.
+ * Messages of the server gRPC services used by Envoy's companion processes, such as Consul's dataplane.
  *
  * Source: docs/protocol/xds.md §6; test/vectors/grpc-dataplane.json.
  */
@@ -27,7 +27,7 @@ export const DataplaneFeatures = message({ Features: messages(1, message({ Featu
 export const EnvoyBootstrapRequest = message({
   NodeID: text(1),
   NodeName: text(2),
-  /** How older programs name the proxy. */
+  /** Identifies the proxy in requests from older clients. */
   ServiceID: text(3),
   Partition: text(4),
   Namespace: text(5),
@@ -56,11 +56,11 @@ export const GrpcLoginRequest = message({
 export const GrpcLoginResponse = message({ Token: nested(1, message({ AccessorID: text(1), SecretID: text(2) })) })
 export const GrpcLogoutRequest = message({ Token: text(1), Datacenter: text(2) })
 
-/** `Protocol` is 1 for TCP, 2 for UDP, by which an answer that is too long is cut. */
+/** `Protocol` is 1 for TCP and 2 for UDP. Over UDP, an oversized answer is truncated. */
 export const GrpcDnsRequest = message({ Message: encoded(1), Protocol: count(2) })
 export const GrpcDnsResponse = message({ Message: encoded(1) })
 
-/** A moment as google.protobuf.Timestamp has it, without parts of a second. */
+/** A google.protobuf.Timestamp without fractional seconds. */
 const Timestamp = message({ Seconds: uint64(1) })
 export const WatchRootsResponse = message({
   ActiveRootID: text(1),

@@ -1,5 +1,5 @@
 /**
- * Protobuf's own descriptors, as far as they say which file has which message.
+ * The subset of protobuf descriptors needed to find which file declares a message.
  *
  * Source: protobuf's descriptor.proto.
  */
@@ -8,7 +8,7 @@ import { encodedList, message, messages, text } from '../protobuf-message.ts'
 /** A FileDescriptorSet, with its files left encoded. */
 export const DescriptorSet = message({ files: encodedList(1) })
 
-/** The names in a FileDescriptorProto: its own, its package's, and those of its outermost messages. */
+/** The names in a FileDescriptorProto: the file, its package and its top-level messages. */
 export const DescriptorNames = message({
   name: text(1),
   packageName: text(2),

@@ -1,5 +1,5 @@
 /**
- * The arguments of Envoy's extensions, as `EnvoyExtensions` of config entries have them.
+ * Argument schemas of the Envoy extensions in a config entry's `EnvoyExtensions`.
  *
  * Source: HashiCorp's reference of each extension, under "Envoy extensions" of Consul's documentation.
  */
@@ -15,23 +15,23 @@ const TextMatch = record('StringMatcher', {
   SafeRegex: text,
   Suffix: text,
 })
-/** A condition about a text, such as the name of a header. */
+/** A string matcher, for example for a header name. */
 export type TextMatch = ReturnType<typeof TextMatch.of>
 const ExtensionTarget = record('Target', {
   Service: pointer(record('ServiceName', { Name: text, Namespace: text, Partition: text })),
   URI: text,
   Timeout: duration,
 })
-/** Who is asked or told: an upstream by its name, or something on the proxy's own machine. */
+/** The service that an extension calls: a named upstream, or an address on the proxy's host. */
 export type ExtensionTarget = ReturnType<typeof ExtensionTarget.of>
 const GrpcTarget = record('GrpcService', { Target: ExtensionTarget, Authority: text, InitialMetadata: list(KeyValue) })
-/** A gRPC service that an extension asks or tells. */
+/** A gRPC service that an extension calls. */
 export type GrpcTarget = ReturnType<typeof GrpcTarget.of>
 const RetryPolicy = record('RetryPolicy', {
   RetryBackOff: pointer(record('RetryBackOff', { BaseInterval: duration, MaxInterval: duration })),
   NumRetries: whole,
 })
-/** How an extension repeats a call that failed. */
+/** The retry policy for an extension's failed calls. */
 export type ExtensionRetryPolicy = ReturnType<typeof RetryPolicy.of>
 
 /** `builtin/lua` */
@@ -149,7 +149,7 @@ const PropertyPatch = record('Patch', {
   Path: text,
   Value: any,
 })
-/** One change of the resources that a filter names. */
+/** One patch to the Envoy resources that a filter selects. */
 export type PropertyPatch = ReturnType<typeof PropertyPatch.of>
 /** `builtin/property-override` */
 export const PropertyOverrideArguments = record('property-override', {

@@ -1,7 +1,7 @@
 /**
- * What Hanse says to etcd: the messages of its API v3, with the fields that Hanse uses.
+ * The etcd v3 API messages, limited to the fields that Hanse uses.
  *
- * Keys are text, because all of Hanse's are; ids are 64 bits wide and stay whole as BigInt. A revision is a number.
+ * Keys are strings, because all of Hanse's keys are text. IDs are 64-bit and held as BigInt. Revisions are numbers.
  *
  * Source: etcd.io, "API reference" (rpc.proto, kv.proto), checked against etcd 3.4 and 3.5.
  */
@@ -31,20 +31,20 @@ export const EtcdKeyValue = message({
 })
 export type EtcdKeyValue = MessageOf<typeof EtcdKeyValue>
 
-/** Reads one key, or all keys from `key` up to `rangeEnd`, which is not among them. */
+/** Reads one key, or the keys from `key` up to but excluding `rangeEnd`. */
 export const EtcdRange = message({
   key: text(1),
   rangeEnd: text(2),
   limit: count(3),
-  /** 0: the newest. */
+  /** 0 means the latest revision. */
   revision: count(4),
-  /** Answered by the member that was asked, from what it has; else by a quorum. */
+  /** Read from the local state of the contacted member instead of through a quorum. */
   serializable: flag(7),
   keysOnly: flag(8),
   countOnly: flag(9),
 })
 export type EtcdRange = MessageOf<typeof EtcdRange>
-/** Answers EtcdRange; `more` is true when the limit left keys out. */
+/** Response to EtcdRange. `more` is true if the limit truncated the result. */
 export const EtcdRangeReply = message({
   header: optional(1, EtcdHeader),
   kvs: messages(2, EtcdKeyValue),
@@ -59,9 +59,9 @@ export const EtcdDelete = message({ key: text(1), rangeEnd: text(2) })
 const EtcdDeleteReply = message({ header: optional(1, EtcdHeader), deleted: count(2) })
 
 export const ETCD_COMPARE = { createRevision: 1, modRevision: 2, value: 3 } as const
-/** A `result` that asks for less than the given value; 0 asks for the same. */
+/** The `result` value for less-than. 0 means equal. */
 export const ETCD_COMPARE_LESS = 2
-/** A condition of a transaction on a key, or on a range of keys. */
+/** A transaction condition on a key or a key range. */
 export const EtcdCompare = message({
   result: count(1),
   target: count(2),
@@ -76,7 +76,7 @@ export type EtcdCompare = MessageOf<typeof EtcdCompare>
 
 const basic = { range: optional(1, EtcdRange), put: optional(2, EtcdPut), delete: optional(3, EtcdDelete) }
 const EtcdGroup = message({ success: messages(2, message(basic)) })
-/** One operation of a transaction; exactly one field is set, and `group` holds several as a transaction of their own. */
+/** One transaction operation. Exactly one field is set; `group` is a nested transaction of several operations. */
 export const EtcdOperation = message({ ...basic, group: optional(4, EtcdGroup) })
 export type EtcdOperation = MessageOf<typeof EtcdOperation>
 export const EtcdOperationReply = message({
@@ -85,18 +85,18 @@ export const EtcdOperationReply = message({
   delete: optional(3, EtcdDeleteReply),
 })
 
-/** A transaction: `success` is done when all conditions hold, `failure` when one does not. */
+/** A transaction: runs `success` if all conditions hold, and `failure` otherwise. */
 export const EtcdTxn = message({
   compare: messages(1, EtcdCompare),
   success: messages(2, EtcdOperation),
   failure: messages(3, EtcdOperation),
 })
 export type EtcdTxn = MessageOf<typeof EtcdTxn>
-/** Answers EtcdTxn; `succeeded` says whether all conditions held. */
+/** Response to EtcdTxn. `succeeded` is true if all conditions held. */
 export const EtcdTxnReply = message({
   header: optional(1, EtcdHeader),
   succeeded: flag(2),
-  /** Encoded EtcdOperationReply messages, because most are not looked at. */
+  /** EtcdOperationReply messages, left encoded because most are never read. */
   replies: encodedList(3),
 })
 export type EtcdTxnReply = MessageOf<typeof EtcdTxnReply>
@@ -105,24 +105,24 @@ export const EtcdWatchCreate = message({
   key: text(1),
   rangeEnd: text(2),
   startRevision: count(3),
-  /** Large answers may come in pieces. */
+  /** Allows large responses to be split into fragments. */
   fragment: flag(8),
 })
 export const EtcdWatch = message({ create: optional(1, EtcdWatchCreate) })
 /** 0 is a put. */
 export const ETCD_EVENT_DELETE = 1
-/** A change of a key that a watch reports. */
+/** A key change reported by a watch. */
 export const EtcdEvent = message({ type: count(1), kv: optional(2, EtcdKeyValue) })
 export type EtcdEvent = MessageOf<typeof EtcdEvent>
-/** A message of a watch: that it has begun or ended, or events. */
+/** A watch response: creation, cancellation, or events. */
 export const EtcdWatchReply = message({
   header: optional(1, EtcdHeader),
   created: flag(3),
   canceled: flag(4),
-  /** Not 0: what was asked for is compacted away. */
+  /** Non-zero if the requested revision has been compacted. */
   compactRevision: count(5),
   cancelReason: text(6),
-  /** More of the same answer follows. */
+  /** More fragments of this response follow. */
   fragment: flag(7),
   events: messages(11, EtcdEvent),
 })
@@ -134,7 +134,7 @@ export const EtcdLeaseId = message({ id: uint64(1) })
 export const EtcdLeaseRevokeReply = message({ header: optional(1, EtcdHeader) })
 export const EtcdLeaseKeepAliveReply = message({ header: optional(1, EtcdHeader), id: uint64(2), ttlSeconds: count(3) })
 
-/** A member of the etcd cluster, with the URLs where other members and clients reach it. */
+/** An etcd member, with its peer and client URLs. */
 export const EtcdMember = message({
   id: uint64(1),
   name: text(2),
@@ -155,7 +155,7 @@ export const EtcdMemberAdded = message({
 })
 
 export const EtcdNothing = message({})
-/** The state of the etcd member that was asked. */
+/** The status of the contacted etcd member. */
 export const EtcdStatus = message({
   header: optional(1, EtcdHeader),
   version: text(2),
@@ -170,14 +170,17 @@ export const EtcdStatus = message({
 })
 export type EtcdStatus = MessageOf<typeof EtcdStatus>
 
-/** Forgets history before a revision; `physical`: answered when the space is free in the file. */
+/**
+ * Discards history before a revision. With `physical`, etcd responds only after the space is freed in the database
+ * file.
+ */
 export const EtcdCompaction = message({ revision: count(1), physical: flag(2) })
-/** What is asked about alarms: to list or to disarm them. */
+/** Alarm actions: list or disarm. */
 export const ETCD_ALARM_ACTION = { list: 0, disarm: 2 } as const
-/** The alarm of a member whose file has reached its quota. */
+/** The alarm raised when a member's database has reached its quota. */
 export const ETCD_NO_SPACE = 1
 export const EtcdAlarmRequest = message({ action: count(1), member: uint64(2), alarm: count(3) })
 const EtcdAlarm = message({ member: uint64(1), alarm: count(2) })
 export const EtcdAlarms = message({ header: optional(1, EtcdHeader), alarms: messages(2, EtcdAlarm) })
-/** The answer of calls that have nothing to tell. */
+/** The response of calls that return no data. */
 export const EtcdDone = message({ header: optional(1, EtcdHeader) })

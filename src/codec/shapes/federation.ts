@@ -1,5 +1,5 @@
 /**
- * Federation states: which mesh gateways each datacenter has.
+ * Schemas of WAN federation: each datacenter's mesh gateways, and the primary that a secondary replicates from.
  *
  * Source: docs/protocol/federation.md §5.
  */
@@ -7,50 +7,59 @@ import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wi
 import { CheckServiceNode } from './catalog.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 
-/** A server that speaks for its datacenter; `ID` is its node's. */
+/** A server that reports its datacenter's federation state. `ID` is its node ID. */
 export const SpeakingServer = struct('SpeakingServer', { ID: string, Name: string, Address: string })
 export type SpeakingServer = ReturnType<typeof SpeakingServer.of>
 
-/** The mesh gateways and services of one datacenter, as the primary passes them on to all others. */
+/** One datacenter's mesh gateways and services, which the primary distributes to all other datacenters. */
 export const FederationState = struct('FederationState', {
   Datacenter: string,
   MeshGateways: list(CheckServiceNode),
   UpdatedAt: time,
   PrimaryModifyIndex: uint,
-  /** The servers that report it, by which two datacenters of one name are told apart. Hanse's own. */
+  /** Hanse extension: the reporting servers, which distinguish two datacenters with the same name. */
   Servers: wireOnly(wireOmitEmpty(list(SpeakingServer))),
-  /** The services that are called in its mesh, for which every other datacenter has virtual addresses of its own. Hanse's own. */
+  /**
+   * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
+   */
   Services: wireOnly(wireOmitEmpty(list(string))),
   ...raftIndex,
 })
 export type FederationState = ReturnType<typeof FederationState.of>
 
-/** The IDs that policies and roles have here → those of their copies in a primary. Without what has the same ID there. */
+/**
+ * Maps local policy and role IDs to the IDs of their copies in a primary. Objects with the same ID in both are omitted.
+ */
 export const KeptCopies = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
 export type KeptCopies = ReturnType<typeof KeptCopies.of>
 
 /**
- * Which primary a secondary copies. A datacenter that is set up anew has the old name, and another cluster ID or at least other
- * data: then nothing more is copied until somebody decides.
+ * The primary that a secondary replicates from. A rebuilt primary has the same name but a different cluster ID or
+ * different data; replication then pauses until an operator confirms the new primary.
  */
 export const FollowedPrimary = struct('FollowedPrimary', {
   Datacenter: string,
-  /** The ID in the mesh's trust domain, made once in the life of a primary; empty while none has been copied yet. */
+  /** The ID in the mesh's trust domain, generated once per primary. Empty until it has first been replicated. */
   ClusterID: string,
-  /** The cluster ID that the primary has now, where it is another one, or the same with other data; else empty. */
+  /** The primary's current cluster ID if the ID or the data has changed; otherwise empty. */
   Offered: string,
   OfferedAt: time,
   /**
-   * Where the data of either are, and began (IndexedCARoots): settings can give a cluster that begins anew the ID of the old one.
-   * DataOrigin is empty while the primary has never said it. Hanse's own.
+   * Hanse extension: the data set and data origin of the followed and offered primaries (IndexedCARoots). The cluster
+   * ID is not enough, because a rebuilt cluster can be configured with the old ID. DataOrigin is empty until the
+   * primary reports it.
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
   OfferedDataOrigin: wireOnly(wireOmitEmpty(string)),
-  /** Whether the writer empties this record once the datacenter is the primary; earlier releases left it. Hanse's own. */
+  /**
+   * Hanse extension: whether the writer clears this record when the datacenter becomes the primary. Earlier releases
+   * did not.
+   */
   EndIsNoted: wireOnly(wireOmitEmpty(bool)),
   /**
-   * What the offered primary has got from here, or the followed one while none is offered; null where that is not known. Hanse's own.
+   * Hanse extension: the objects copied from this datacenter to the offered primary, or to the followed primary if none
+   * is offered. Null if unknown.
    */
   Copies: wireOnly(pointer(KeptCopies)),
   ...raftIndex,
@@ -58,30 +67,30 @@ export const FollowedPrimary = struct('FollowedPrimary', {
 export type FollowedPrimary = ReturnType<typeof FollowedPrimary.of>
 
 /**
- * The server that copies the primary into this datacenter writes this record before it asks for anything. Who copied before finds it
- * changed, and writes nothing more. Hanse's own.
+ * Hanse extension: a fencing token for replication. A server writes this record before it starts replicating from the
+ * primary. The previous replicator sees the change and stops writing.
  */
 export const CopyingTerm = struct('CopyingTerm', { Number: uint, ...raftIndex })
 export type CopyingTerm = ReturnType<typeof CopyingTerm.of>
 
-/** Decides that a secondary copies a primary that was set up anew, which `ClusterID` names. */
+/** Confirms that a secondary should replicate from the rebuilt primary with this `ClusterID`. */
 export const FollowPrimaryRequest = struct('FollowPrimaryRequest', {
   Datacenter: string,
   ClusterID: string,
-  /** Whether the primary first gets what this datacenter has made by itself. */
+  /** Whether to first copy the objects created in this datacenter to the primary. */
   Keep: bool,
   Token: string,
-  /** The token that the primary is asked with, where it does not know `Token`. */
+  /** The token for requests to the primary, if the primary does not know `Token`. */
   PrimaryToken: wireOmitEmpty(string),
 })
 export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>
 
-/** The body of that request over HTTP, whose parameters name the cluster: secrets are in no URL. */
+/** The HTTP body of FollowPrimaryRequest. The cluster is a query parameter, but secrets must not appear in URLs. */
 export const FollowPrimaryBody = struct('FollowPrimaryBody', { PrimaryToken: string })
 
-/** What a mesh gateway has passed on to one datacenter since its start. */
+/** Traffic that a mesh gateway has forwarded to one datacenter since it started. */
 const Passed = struct('Passed', { Connections: uint, BytesSent: uint, BytesReceived: uint })
-/** A mesh gateway tells what it passes on, by datacenter. `Address` is its "host:port" in its own datacenter. */
+/** A mesh gateway's traffic report, by datacenter. `Address` is the gateway's "host:port" in its own datacenter. */
 export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
   Datacenter: string,
   Service: string,
@@ -100,7 +109,7 @@ export const FederationStateRequest = struct('FederationStateRequest', {
 })
 export type FederationStateRequest = ReturnType<typeof FederationStateRequest.of>
 
-/** Asks a datacenter for what it knows of the gateways of `TargetDatacenter`. */
+/** Queries a datacenter for its federation state of `TargetDatacenter`. */
 export const FederationStateQuery = struct('FederationStateQuery', {
   Datacenter: string,
   TargetDatacenter: string,
@@ -108,19 +117,19 @@ export const FederationStateQuery = struct('FederationStateQuery', {
 })
 export type FederationStateQuery = ReturnType<typeof FederationStateQuery.of>
 
-/** Answers FederationStateQuery; the state is null when there is none. */
+/** Response to FederationStateQuery. The state is null if not found. */
 export const FederationStateResponse = struct('FederationStateResponse', {
   State: pointer(FederationState),
   ...queryMeta,
 })
 export type FederationStateResponse = ReturnType<typeof FederationStateResponse.of>
-/** Answers with the states of all datacenters. */
+/** Response with the federation states of all datacenters. */
 export const IndexedFederationStates = struct('IndexedFederationStates', {
   States: list(FederationState),
   ...queryMeta,
 })
 export type IndexedFederationStates = ReturnType<typeof IndexedFederationStates.of>
-/** Answers with the mesh gateways of all datacenters, by the datacenter's name. */
+/** Response with the mesh gateways of all datacenters, by datacenter name. */
 export const DatacenterIndexedCheckServiceNodes = struct('DatacenterIndexedCheckServiceNodes', {
   DatacenterNodes: map(list(CheckServiceNode)),
   ...queryMeta,

@@ -1,5 +1,5 @@
 /**
- * Messages of the standard protocol by which gRPC services are asked for their health.
+ * Messages of the standard gRPC health checking protocol.
  *
  * Source: the gRPC specification "GRPC Health Checking Protocol" (grpc.health.v1).
  */
@@ -7,7 +7,7 @@ import { count, message, text } from '../protobuf-message.ts'
 
 export const GrpcHealthRequest = message({ service: text(1) })
 export const GrpcHealthReply = message({ status: count(1) })
-/** The path that is asked. */
+/** The path of the Check method. */
 export const GRPC_HEALTH_CHECK = '/grpc.health.v1.Health/Check'
-/** The one status that is healthy. */
+/** SERVING, the only healthy status. */
 export const GRPC_SERVING = 1

@@ -1,10 +1,10 @@
 /**
- * The key/value store's entries, requests and replies.
+ * Schemas of KV store entries, requests and responses.
  */
 import { bytes, capped, jsonOmitEmpty, list, string, struct, uint64 } from '../schema.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 
-/** A key of the KV store; `Session` is set while a session holds its lock. */
+/** A KV entry. `Session` is set while a session holds its lock. */
 export const DirEntry = struct('DirEntry', {
   LockIndex: capped,
   Key: string,
@@ -19,11 +19,11 @@ export type DirEntry = ReturnType<typeof DirEntry.of>
 export const KVSRequest = struct('KVSRequest', { Datacenter: string, Op: string, DirEnt: DirEntry, Token: string })
 export type KVSRequest = ReturnType<typeof KVSRequest.of>
 
-/** Asks for one key, or for all keys that begin so. */
+/** Queries one key, or all keys with this prefix. */
 export const KeyRequest = struct('KeyRequest', { Datacenter: string, Key: string, ...queryOptions })
 export type KeyRequest = ReturnType<typeof KeyRequest.of>
 
-/** Asks for the keys under a prefix, up to the next separator. `Seperator` is spelled so on the wire. */
+/** Lists the keys under a prefix, up to the next separator. `Seperator` is misspelled on the wire. */
 export const KeyListRequest = struct('KeyListRequest', {
   Datacenter: string,
   Prefix: string,
@@ -32,9 +32,9 @@ export const KeyListRequest = struct('KeyListRequest', {
 })
 export type KeyListRequest = ReturnType<typeof KeyListRequest.of>
 
-/** Answers with keys and their values. */
+/** Response with keys and their values. */
 export const IndexedDirEntries = struct('IndexedDirEntries', { Entries: list(DirEntry), ...queryMeta })
 export type IndexedDirEntries = ReturnType<typeof IndexedDirEntries.of>
-/** Answers with keys alone. */
+/** Response with keys only. */
 export const IndexedKeyList = struct('IndexedKeyList', { Keys: list(string), ...queryMeta })
 export type IndexedKeyList = ReturnType<typeof IndexedKeyList.of>

@@ -1,10 +1,13 @@
 /**
- * Keyring operations and user events as they travel between datacenters.
+ * RPC schemas for keyring operations, user events and snapshots.
  */
 import { bool, bytes, int, jsonOmitEmpty, list, map, string, struct, uint } from '../schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
-/** Lists or changes gossip keys; `Operation` is list, install, use or remove. With `Forwarded` it stays in this datacenter. */
+/**
+ * Lists or changes gossip keys. `Operation` is list, install, use or remove. A `Forwarded` request is not forwarded to
+ * other datacenters.
+ */
 export const KeyringRequest = struct('KeyringRequest', {
   Operation: string,
   Key: string,
@@ -16,7 +19,7 @@ export const KeyringRequest = struct('KeyringRequest', {
 })
 export type KeyringRequest = ReturnType<typeof KeyringRequest.of>
 
-/** What the members of one gossip pool answered to a keyring operation. */
+/** One gossip pool's result for a keyring operation. */
 export const KeyringResponse = struct('KeyringResponse', {
   WAN: bool,
   Datacenter: string,
@@ -29,7 +32,7 @@ export const KeyringResponse = struct('KeyringResponse', {
   Error: jsonOmitEmpty(string),
 })
 export type KeyringResponse = ReturnType<typeof KeyringResponse.of>
-/** Answers a keyring operation, with one response for each pool that was asked. */
+/** Response to a keyring operation, with one result per gossip pool. */
 export const KeyringResponses = struct('KeyringResponses', { Responses: list(KeyringResponse), ...queryMeta })
 export type KeyringResponses = ReturnType<typeof KeyringResponses.of>
 
@@ -42,7 +45,7 @@ export const EventFireRequest = struct('EventFireRequest', {
 })
 export type EventFireRequest = ReturnType<typeof EventFireRequest.of>
 
-/** Goes before a snapshot stream and says whether to save or to restore; `Op` is one of SNAPSHOT_OP. */
+/** Header of a snapshot stream, selecting save or restore. `Op` is a SNAPSHOT_OP value. */
 export const SnapshotRequest = struct('SnapshotRequest', {
   AllowStale: bool,
   Datacenter: string,
@@ -53,6 +56,6 @@ export type SnapshotRequest = ReturnType<typeof SnapshotRequest.of>
 
 export const SNAPSHOT_OP = { save: 0, restore: 1 } as const
 
-/** Goes before a snapshot that was saved, or answers a restore; `Error` is empty when all went well. */
+/** Header of a saved snapshot, or the response to a restore. `Error` is empty on success. */
 export const SnapshotResponse = struct('SnapshotResponse', { Error: string, ...queryMeta })
 export type SnapshotResponse = ReturnType<typeof SnapshotResponse.of>

@@ -1,5 +1,5 @@
 /**
- * Prepared queries: which instances are asked for, where else when there are none, and how the answer stands in DNS.
+ * Schemas of prepared queries: instance selection, failover and DNS options.
  *
  * Source: docs/protocol/rpc.md §4; the public reference of /v1/query.
  */
@@ -7,10 +7,10 @@ import { bool, int, jsonOmitEmpty, jsonOnly, list, map, pointer, string, struct 
 import { CheckServiceNode } from './catalog.ts'
 import { QuerySource, queryMeta, queryOptions, raftIndex } from './common.ts'
 
-/** Clients send them; only "default" exists. */
+/** Clients send these fields, but only "default" exists. */
 const tenancy = { Partition: jsonOnly(jsonOmitEmpty(string)), Namespace: jsonOnly(jsonOmitEmpty(string)) }
 
-/** A datacenter or a peer that is asked when there are no instances here. */
+/** A datacenter or peer to query when there are no local instances. */
 export const QueryFailoverTarget = struct('QueryFailoverTarget', {
   Peer: jsonOmitEmpty(string),
   Datacenter: jsonOmitEmpty(string),
@@ -18,16 +18,16 @@ export const QueryFailoverTarget = struct('QueryFailoverTarget', {
 })
 export type QueryFailoverTarget = ReturnType<typeof QueryFailoverTarget.of>
 
-/** Who is asked, in order, when this datacenter has no instance to answer with. */
+/** The ordered failover targets, used when this datacenter has no matching instance. */
 export const QueryFailoverOptions = struct('QueryFailoverOptions', {
-  /** So many of the nearest other datacenters are asked first. */
+  /** Number of nearest datacenters to query first. */
   NearestN: int,
   Datacenters: list(string),
   Targets: list(QueryFailoverTarget),
 })
 export type QueryFailoverOptions = ReturnType<typeof QueryFailoverOptions.of>
 
-/** Which instances of which service a prepared query answers with. */
+/** Selects the service and the instances that a prepared query returns. */
 export const ServiceQuery = struct('ServiceQuery', {
   Service: string,
   SamenessGroup: string,
@@ -46,26 +46,26 @@ export const ServiceQuery = struct('ServiceQuery', {
 })
 export type ServiceQuery = ReturnType<typeof ServiceQuery.of>
 
-/** How the answer stands in DNS; `TTL` is a duration as text. */
+/** DNS options for the query's answer. `TTL` is a duration string. */
 export const QueryDNSOptions = struct('QueryDNSOptions', { TTL: string })
 export type QueryDNSOptions = ReturnType<typeof QueryDNSOptions.of>
 
-/** Makes a query a template, which answers to every name that begins with its own. */
+/** Makes a query a template, which matches every name that has the query's name as a prefix. */
 export const QueryTemplateOptions = struct('QueryTemplateOptions', {
-  /** `name_prefix_match`; empty: the query is no template. */
+  /** `name_prefix_match`, or empty if the query is not a template. */
   Type: string,
   Regexp: string,
   RemoveEmptyTags: bool,
 })
 export type QueryTemplateOptions = ReturnType<typeof QueryTemplateOptions.of>
 
-/** A query that is stored under an ID and a name, and executed by either. */
+/** A stored query, which can be executed by ID or by name. */
 export const PreparedQuery = struct('PreparedQuery', {
   ID: string,
   Name: string,
-  /** The query is deleted when this session ends. */
+  /** The query is deleted when this session is invalidated. */
   Session: string,
-  /** Secret: with whose rights it is executed; empty: the caller's. */
+  /** Secret: the token that the query executes with. If empty, the caller's token is used. */
   Token: string,
   Template: QueryTemplateOptions,
   Service: ServiceQuery,
@@ -83,7 +83,7 @@ export const PreparedQueryRequest = struct('PreparedQueryRequest', {
 })
 export type PreparedQueryRequest = ReturnType<typeof PreparedQueryRequest.of>
 
-/** Asks for the prepared query with this ID. */
+/** Reads a prepared query by ID. */
 export const PreparedQuerySpecificRequest = struct('PreparedQuerySpecificRequest', {
   Datacenter: string,
   QueryID: string,
@@ -91,7 +91,7 @@ export const PreparedQuerySpecificRequest = struct('PreparedQuerySpecificRequest
 })
 export type PreparedQuerySpecificRequest = ReturnType<typeof PreparedQuerySpecificRequest.of>
 
-/** Answers with prepared queries. */
+/** Response with a list of prepared queries. */
 export const IndexedPreparedQueries = struct('IndexedPreparedQueries', { Queries: list(PreparedQuery), ...queryMeta })
 export type IndexedPreparedQueries = ReturnType<typeof IndexedPreparedQueries.of>
 
@@ -99,18 +99,18 @@ export type IndexedPreparedQueries = ReturnType<typeof IndexedPreparedQueries.of
 export const PreparedQueryExecuteRequest = struct('PreparedQueryExecuteRequest', {
   Datacenter: string,
   QueryIDOrName: string,
-  /** 0: all. */
+  /** 0 means no limit. */
   Limit: int,
   Connect: bool,
-  /** Where instances are to be near to, instead of `Near` of the query; and the address that asks. */
+  /** The node to sort by distance from, overriding the query's `Near`, and the client's address. */
   Source: QuerySource,
-  /** The agent that was asked, which `Near` may name as `_agent`. */
+  /** The agent that received the request, which `Near` can refer to as `_agent`. */
   Agent: QuerySource,
   ...queryOptions,
 })
 export type PreparedQueryExecuteRequest = ReturnType<typeof PreparedQueryExecuteRequest.of>
 
-/** Executes a query in another datacenter, which is sent all of it because it does not have it. */
+/** Executes a query in another datacenter. The full query is sent, because that datacenter does not store it. */
 export const PreparedQueryExecuteRemoteRequest = struct('PreparedQueryExecuteRemoteRequest', {
   Datacenter: string,
   Query: PreparedQuery,
@@ -120,21 +120,21 @@ export const PreparedQueryExecuteRemoteRequest = struct('PreparedQueryExecuteRem
 })
 export type PreparedQueryExecuteRemoteRequest = ReturnType<typeof PreparedQueryExecuteRemoteRequest.of>
 
-/** Answers with the instances that a prepared query found. */
+/** Response with the instances that a prepared query selected. */
 export const PreparedQueryExecuteResponse = struct('PreparedQueryExecuteResponse', {
   Service: string,
   Nodes: list(CheckServiceNode),
   DNS: QueryDNSOptions,
-  /** Where the instances are. */
+  /** The datacenter that the instances are in. */
   Datacenter: string,
   PeerName: string,
-  /** How many other datacenters were asked. */
+  /** Number of other datacenters that were queried. */
   Failovers: int,
   ...queryMeta,
 })
 export type PreparedQueryExecuteResponse = ReturnType<typeof PreparedQueryExecuteResponse.of>
 
-/** Answers with the query that would be executed for a name, its template filled in. */
+/** Response with the query that a name resolves to, with its template rendered. */
 export const PreparedQueryExplainResponse = struct('PreparedQueryExplainResponse', {
   Query: PreparedQuery,
   ...queryMeta,

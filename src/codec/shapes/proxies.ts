@@ -1,24 +1,25 @@
 /**
- * The proxies that get their configuration from the servers of a datacenter: Envoys and built-in ones. Hanse's own.
+ * Hanse extension: status schemas for the Envoy and built-in proxies that get their configuration from a datacenter's
+ * servers.
  */
 import { int, list, string, struct } from '../schema.ts'
 import { queryOptions } from './common.ts'
 
-/** A part of its configuration that an Envoy does not take. `Kind`: secrets, clusters, endpoints, listeners or routes. */
+/** An xDS update that Envoy rejected (NACK). `Kind` is secrets, clusters, endpoints, listeners or routes. */
 export const ProxyRefusal = struct('ProxyRefusal', {
   Kind: string,
-  /** Of the resources that it was told together; the reason says which of them is meant. */
+  /** All resources in the rejected update. The reason identifies the offending one. */
   Names: list(string),
-  /** In Envoy's words. */
+  /** Envoy's error message. */
   Reason: string,
 })
 export type ProxyRefusal = ReturnType<typeof ProxyRefusal.of>
 
-/** What a proxy was told of the endpoints of one cluster. */
+/** Endpoint counts for one cluster, as sent to a proxy. */
 export const ProxyCluster = struct('ProxyCluster', { Name: string, Endpoints: int, Healthy: int })
 export type ProxyCluster = ReturnType<typeof ProxyCluster.of>
 
-/** What a proxy was told of one service that it leads to. */
+/** One upstream, as sent to a proxy. */
 export const ProxyUpstream = struct('ProxyUpstream', {
   /** Such as `api` or `api?dc=dc2`. */
   ID: string,
@@ -28,37 +29,37 @@ export const ProxyUpstream = struct('ProxyUpstream', {
 })
 export type ProxyUpstream = ReturnType<typeof ProxyUpstream.of>
 
-/** A proxy, as the server knows it that it follows. */
+/** The status of a proxy, as seen by the server that it is connected to. */
 export const ProxyStatus = struct('ProxyStatus', {
   ID: string,
   Node: string,
-  /** The service that it speaks for, and the ID of the instance; of a gateway its own. */
+  /** The proxied service and instance ID. For a gateway, the gateway's own. */
   Service: string,
   ServiceID: string,
   /** `envoy` or `built-in`. */
   DataPlane: string,
-  /** Of Envoy; empty where it does not say so. */
+  /** The Envoy version, or empty if not reported. */
   Version: string,
-  /** The node of the server that it follows. */
+  /** The node name of the server that the proxy is connected to. */
   Server: string,
-  /** Since when, as RFC 3339 text. */
+  /** When the proxy connected, in RFC 3339. */
   Since: string,
-  /** When its certificate ends, as RFC 3339 text; empty where it has none. */
+  /** When the proxy's certificate expires, in RFC 3339. Empty if it has none. */
   CertificateEnds: string,
   Upstreams: list(ProxyUpstream),
   Refusals: list(ProxyRefusal),
 })
 export type ProxyStatus = ReturnType<typeof ProxyStatus.of>
 
-/** Asks for the proxies that speak for a service, or for all of them. */
+/** Queries the proxies of one service, or all proxies. */
 export const ProxiesRequest = struct('ProxiesRequest', { Datacenter: string, Service: string, ...queryOptions })
 export type ProxiesRequest = ReturnType<typeof ProxiesRequest.of>
 
-/** A server that did not say which proxies follow it. */
+/** A server that did not report its connected proxies. */
 export const SilentServer = struct('SilentServer', { Node: string, Reason: string })
 export type SilentServer = ReturnType<typeof SilentServer.of>
 
-/** Answers ProxiesRequest, with the nodes of the servers that said so, and those that did not. */
+/** Response to ProxiesRequest, including the servers that responded and the servers that did not. */
 export const ProxiesReply = struct('ProxiesReply', {
   Proxies: list(ProxyStatus),
   Servers: list(string),

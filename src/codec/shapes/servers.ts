@@ -1,6 +1,6 @@
 /**
- * What operators ask and set about the servers of a datacenter: who they are, how they are, what is done about dead ones.
- * The names are those of Consul, whose servers keep their data by Raft.
+ * Schemas of the operator API for servers: membership, health, autopilot and replication status. The Raft names come
+ * from Consul, whose servers replicate with Raft.
  *
  * Source: the public reference of /v1/operator; test/vectors/cli.txt (`operator raft`, `operator autopilot`).
  */
@@ -35,7 +35,7 @@ const durationText: Kind<Nanoseconds> = withJson(durationNs, {
   },
 })
 
-/** What autopilot does about servers that die. */
+/** Autopilot settings for handling failed servers. */
 export const AutopilotConfig = struct('AutopilotConfiguration', {
   CleanupDeadServers: bool,
   LastContactThreshold: durationText,
@@ -59,21 +59,25 @@ export const AutopilotSetConfigRequest = struct('AutopilotSetConfigRequest', {
 export type AutopilotSetConfigRequest = ReturnType<typeof AutopilotSetConfigRequest.of>
 
 /**
- * Identifies the data of a datacenter: made once, kept over restarts and changes of engine. Servers with different IDs are of
- * different datacenters, whatever their names. `SinceMs`: when it began, in milliseconds since 1970. Hanse's own.
+ * Hanse extension: identifies a datacenter's data. Generated once and preserved across restarts and storage engine
+ * changes. Servers with different IDs belong to different datacenters, regardless of name. `SinceMs` is the creation
+ * time in Unix milliseconds.
  */
 export const DataSet = struct('DataSet', {
   ID: string,
   SinceMs: uint,
-  /** Where the content was restored: the ID of the data set that it began in, or UNKNOWN_ORIGIN. Else empty: it began in this one. */
+  /**
+   * For restored data, the ID of the data set that it originated in, or UNKNOWN_ORIGIN. Empty if it originated in this
+   * data set.
+   */
   Origin: wireOmitEmpty(string),
   ...raftIndex,
 })
 export type DataSet = ReturnType<typeof DataSet.of>
-/** The origin of data of which an earlier release did not say where they began. */
+/** The origin of data written by an earlier release that did not record origins. */
 export const UNKNOWN_ORIGIN = 'unknown'
 
-/** What one server says of itself. `LastContact`: how old its data may be, as text. */
+/** One server's own statistics. `LastContact` is its maximum staleness, as a string. */
 export const RaftStats = struct('RaftStats', { LastContact: string, LastTerm: uint, LastIndex: uint })
 export type RaftStats = ReturnType<typeof RaftStats.of>
 
@@ -88,7 +92,7 @@ export const RaftServer = struct('RaftServer', {
   LastIndex: uint,
 })
 export type RaftServer = ReturnType<typeof RaftServer.of>
-/** Answers with the servers of the datacenter. */
+/** Response with the datacenter's servers. */
 export const RaftConfigurationResponse = struct('RaftConfigurationResponse', {
   Servers: list(pointer(RaftServer)),
   Index: uint,
@@ -104,7 +108,7 @@ export const RaftRemovePeerRequest = struct('RaftRemovePeerRequest', {
 })
 export type RaftRemovePeerRequest = ReturnType<typeof RaftRemovePeerRequest.of>
 
-/** Asks the leader to hand over to the server with this ID, or to any other where it is empty. */
+/** Transfers leadership to the server with this ID, or to any other server if the ID is empty. */
 export const LeadershipTransferRequest = struct('LeadershipTransferRequest', {
   Datacenter: string,
   ID: string,
@@ -112,7 +116,7 @@ export const LeadershipTransferRequest = struct('LeadershipTransferRequest', {
 })
 export type LeadershipTransferRequest = ReturnType<typeof LeadershipTransferRequest.of>
 
-/** Tells a server for how long it must not become the leader. */
+/** Prevents a server from becoming the leader for a period. */
 export const StandDownRequest = struct('StandDownRequest', { Datacenter: string, HoldOffMs: uint, Token: string })
 export type StandDownRequest = ReturnType<typeof StandDownRequest.of>
 
@@ -132,7 +136,7 @@ export const AutopilotServerHealth = struct('AutopilotServerHealth', {
   StableSince: time,
 })
 export type AutopilotServerHealth = ReturnType<typeof AutopilotServerHealth.of>
-/** Answers how healthy the servers are, and how many of them may fail before the datacenter does. */
+/** Response with the servers' health, and how many servers can fail without an outage. */
 export const AutopilotHealthReply = struct('AutopilotHealthReply', {
   Healthy: bool,
   FailureTolerance: int,
@@ -163,7 +167,7 @@ export const AutopilotServerState = struct('ServerState', {
   Health: ServerHealth,
 })
 export type AutopilotServerState = ReturnType<typeof AutopilotServerState.of>
-/** Answers with the state of all servers, by their IDs. */
+/** Response with the state of all servers, by ID. */
 export const AutopilotState = struct('State', {
   Healthy: bool,
   FailureTolerance: int,
@@ -175,21 +179,23 @@ export const AutopilotState = struct('State', {
 })
 export type AutopilotState = ReturnType<typeof AutopilotState.of>
 
-/** One type that a secondary copies, as the server that copies it sees it; times in milliseconds since 1970, 0: never. */
+/**
+ * Replication status of one data type, as seen by the replicating server. Times are Unix milliseconds; 0 means never.
+ */
 const ReplicatedTypeStatus = struct('ReplicatedTypeStatus', {
   Running: bool,
   Index: uint,
   LastSuccessWallMs: uint,
   LastErrorWallMs: uint,
   LastError: string,
-  /** Since when every round fails. */
+  /** Start of the current run of consecutive failures. */
   FailingSinceWallMs: uint,
-  /** Records that could not be copied, each with the reason. */
+  /** Records that could not be replicated, each with the reason. */
   Unreadable: list(string),
 })
-/** Asks a secondary datacenter how far its replication is. */
+/** Queries the replication status of a secondary datacenter. */
 export const ReplicationStatusRequest = struct('ReplicationStatusRequest', { Datacenter: string, ...queryOptions })
 export type ReplicationStatusRequest = ReturnType<typeof ReplicationStatusRequest.of>
-/** Answers with the state of replication for each type of data. */
+/** Response with the replication status of each data type. */
 export const ReplicationStatusReply = struct('ReplicationStatusReply', { Types: map(ReplicatedTypeStatus) })
 export type ReplicationStatusReply = ReturnType<typeof ReplicationStatusReply.of>

@@ -1,15 +1,15 @@
 /**
- * Sessions: what locks of the key/value store belong to, and what ends them.
+ * Schemas of sessions, which own KV locks.
  *
- * A lock-delay is nanoseconds here, on the wire and where JSON shows it. JSON also reads text ("15s"), and small bare
- * numbers as seconds, as Consul's clients write them.
+ * A lock-delay is in nanoseconds in memory, on the wire and in JSON output. JSON input may also be a string ("15s") or
+ * a small number of seconds, as Consul's clients send.
  */
 import { parseDuration } from '#base'
 import { goJsonError } from '../go-json-errors.ts'
 import { jsonOmitEmpty, type Kind, list, string, struct, withJson } from '../schema.ts'
 import { queryMeta, queryOptions, raftIndex, waitNs } from './common.ts'
 
-/** Bare numbers below it are seconds, from it on nanoseconds. */
+/** Numbers below this threshold are seconds; all others are nanoseconds. */
 const LEAST_NANOSECONDS = 1000
 const NS_PER_SECOND = 1_000_000_000
 
@@ -29,11 +29,11 @@ const lockDelay: Kind<number> = withJson(waitNs, {
   },
 })
 
-/** A check of a service that a session depends on. */
+/** A service check that a session depends on. */
 export const ServiceCheck = struct('ServiceCheck', { ID: string, Namespace: jsonOmitEmpty(string) })
 export type ServiceCheck = ReturnType<typeof ServiceCheck.of>
 
-/** A session; locks that it holds are released or their keys deleted when it ends, as `Behavior` says. */
+/** A session. When it is invalidated, its locks are released or their keys deleted, depending on `Behavior`. */
 export const Session = struct('Session', {
   ID: string,
   Name: string,
@@ -43,13 +43,13 @@ export const Session = struct('Session', {
   TTL: string,
   NodeChecks: list(string),
   ServiceChecks: list(ServiceCheck),
-  /** Where older clients name checks of the node. */
+  /** Node checks, as older clients send them. */
   Checks: jsonOmitEmpty(list(string)),
   ...raftIndex,
 })
 export type Session = ReturnType<typeof Session.of>
 
-/** Begins or ends a session; `Op` is create or destroy. */
+/** Creates or destroys a session. `Op` is create or destroy. */
 export const SessionRequest = struct('SessionRequest', {
   Datacenter: string,
   Op: string,
@@ -58,7 +58,7 @@ export const SessionRequest = struct('SessionRequest', {
 })
 export type SessionRequest = ReturnType<typeof SessionRequest.of>
 
-/** Asks for sessions, or renews one. Peers send the ID under both names. */
+/** Reads or renews a session. Peers send the ID in both fields. */
 export const SessionSpecificRequest = struct('SessionSpecificRequest', {
   Datacenter: string,
   SessionID: string,
@@ -67,6 +67,6 @@ export const SessionSpecificRequest = struct('SessionSpecificRequest', {
 })
 export type SessionSpecificRequest = ReturnType<typeof SessionSpecificRequest.of>
 
-/** Answers with sessions. */
+/** Response with a list of sessions. */
 export const IndexedSessions = struct('IndexedSessions', { Sessions: list(Session), ...queryMeta })
 export type IndexedSessions = ReturnType<typeof IndexedSessions.of>

@@ -1,8 +1,9 @@
 /**
- * What the gRPC method `Subscribe` says: a request for a topic, and events about the instances of a service.
+ * Messages of the gRPC `Subscribe` method: a topic request, and events about a service's instances.
  *
- * The messages hold what was recorded between Consul's servers and no more: what a proxy declares about upstreams,
- * exposed paths and the like stays in its datacenter. Messages that were recorded empty are written empty.
+ * The messages contain only the fields observed in recorded traffic between Consul servers, so a proxy's upstreams,
+ * exposed paths and similar settings do not leave its datacenter. Messages that were empty in the recordings are
+ * written empty.
  *
  * Source: docs/protocol/rpc.md §12; test/vectors/grpc-subscribe.json.
  */
@@ -27,7 +28,7 @@ import type { CheckServiceNode, HealthCheck, Node, NodeService } from './catalog
 
 export const TOPIC = { serviceHealth: 1, serviceHealthConnect: 2 } as const
 
-/** Names of the topics by their numbers, for messages. */
+/** Topic names by number, for error messages. */
 export const TOPIC_NAMES: readonly string[] = [
   'Unknown',
   'ServiceHealth',
@@ -42,7 +43,7 @@ export const TOPIC_NAMES: readonly string[] = [
 
 export const NamedSubject = message({ Key: text(1), Namespace: text(2), Partition: text(3), PeerName: text(4) })
 
-/** `Key`, `Namespace`, `Partition` and `PeerName` are how older servers name the subject. */
+/** Older servers identify the subject with `Key`, `Namespace`, `Partition` and `PeerName`. */
 export const SubscribeRequest = message({
   Topic: count(1),
   Key: text(2),
@@ -64,7 +65,7 @@ const RaftIndexMessage = message({ CreateIndex: count(1), ModifyIndex: count(2) 
 const WeightsMessage = message({ Passing: int32(1), Warning: int32(2) })
 const AddressMessage = message({ Address: text(1), Port: int32(2) })
 const MeshGatewayMessage = message({ Mode: text(1) })
-/** Four messages that are always there, and were empty in every recording. */
+/** Four messages that are always present and were empty in every recording. */
 const DefinitionMessage = message({
   Sixth: nested(6, Nothing),
   Seventh: nested(7, Nothing),
@@ -142,10 +143,10 @@ export const CheckServiceNodeMessage = message({
 
 export const HEALTH_OP = { register: 0, deregister: 1 } as const
 
-/** An instance that came, changed or went, as the bytes of a CheckServiceNodeMessage. */
+/** An instance that was registered, updated or deregistered, as an encoded CheckServiceNodeMessage. */
 export const ServiceHealthUpdate = message({ Op: count(1), CheckServiceNode: encoded(2) })
 
-/** An event: besides the index one field is set. `EventBatch` holds the bytes of an EventBatch. */
+/** An event: the index and exactly one other field. `EventBatch` holds an encoded EventBatch. */
 export const SubscribeEvent = message({
   Index: count(1),
   EndOfSnapshot: flag(2),
@@ -163,15 +164,15 @@ const NO_EVENT: SubscribeEvent = {
   ServiceHealth: null,
 }
 
-/** The bytes of one event, with zero values for what is not given. */
+/** Encodes one event, with zero values for omitted fields. */
 export function subscribeEvent(given: Partial<SubscribeEvent>): Buffer {
   return SubscribeEvent.encode({ ...NO_EVENT, ...given })
 }
 
-/** Several events that happened at once, each the bytes of a SubscribeEvent. */
+/** Events from a single change, each an encoded SubscribeEvent. */
 export const EventBatch = message({ Events: encodedList(1) })
 
-/** An instance as its message's bytes. */
+/** Encodes an instance as a CheckServiceNodeMessage. */
 export function encodeInstance({ Node, Service, Checks }: CheckServiceNode): Buffer {
   return CheckServiceNodeMessage.encode({
     Node: Node && nodeMessage(Node),

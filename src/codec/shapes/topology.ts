@@ -1,25 +1,27 @@
 /**
- * Who calls whom in the mesh: the services before and behind one.
+ * Schemas of a service's topology: its upstreams and downstreams in the mesh.
  */
 import { bool, list, map, pointer, string, struct } from '../schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { queryMeta } from './common.ts'
 
-/** What intentions say about calls from one service to another. */
+/** The intention decision for calls from one service to another. */
 export const IntentionDecisionSummary = struct('IntentionDecisionSummary', {
   Allowed: bool,
-  /** Whether it depends on the request. */
+  /** Whether the decision depends on L7 permissions. */
   HasPermissions: bool,
-  /** Who wrote the intention that decides: "kubernetes", or empty. */
+  /** The source of the deciding intention: "kubernetes", or empty. */
   ExternalSource: string,
   /** Whether the intention names both services. */
   HasExact: bool,
-  /** Whether calls are allowed that no intention is about. */
+  /** Whether calls that match no intention are allowed. */
   DefaultAllow: bool,
 })
 export type IntentionDecisionSummary = ReturnType<typeof IntentionDecisionSummary.of>
 
-/** The instances that a service calls and that call it, with their sidecars; sources and decisions by the service's name. */
+/**
+ * A service's upstream and downstream instances, with their sidecars. Sources and decisions are keyed by service name.
+ */
 export const ServiceTopology = struct('ServiceTopology', {
   Upstreams: list(CheckServiceNode),
   Downstreams: list(CheckServiceNode),
@@ -27,13 +29,13 @@ export const ServiceTopology = struct('ServiceTopology', {
   DownstreamDecisions: map(IntentionDecisionSummary),
   UpstreamSources: map(string),
   DownstreamSources: map(string),
-  /** The protocol that the service speaks. */
+  /** The service's protocol. */
   MetricsProtocol: string,
   TransparentProxy: bool,
 })
 export type ServiceTopology = ReturnType<typeof ServiceTopology.of>
 
-/** Answers with the topology around one service. */
+/** Response with the topology of one service. */
 export const IndexedServiceTopology = struct('IndexedServiceTopology', {
   ServiceTopology: pointer(ServiceTopology),
   FilteredByACLs: bool,

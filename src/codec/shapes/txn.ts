@@ -1,7 +1,8 @@
 /**
- * Transactions: operations on keys, nodes, services, checks and sessions that happen together, and what came of each.
+ * Schemas of transactions: atomic operations on keys, nodes, services, checks and sessions, and their results.
  *
- * On the wire an operation on a key carries its entry; in HTTP's JSON the fields stand beside the verb (TxnBodyOp).
+ * On the wire, a KV operation nests its entry. In the HTTP API's JSON, the entry's fields are next to the verb
+ * (TxnBodyOp).
  */
 import { goJsonError } from '../go-json-errors.ts'
 import {
@@ -39,7 +40,9 @@ export type TxnCheckOp = ReturnType<typeof TxnCheckOp.of>
 export const TxnSessionOp = struct('TxnSessionOp', { Verb: string, Session })
 export type TxnSessionOp = ReturnType<typeof TxnSessionOp.of>
 
-/** One operation of a transaction; one field is set. `Intention` is of old versions of Consul, and refused. */
+/**
+ * One transaction operation, with exactly one field set. `Intention` comes from old Consul versions and is rejected.
+ */
 export const TxnOp = struct('TxnOp', {
   KV: pointer(TxnKVOp),
   Node: pointer(TxnNodeOp),
@@ -53,17 +56,17 @@ export type TxnOp = ReturnType<typeof TxnOp.of>
 /** A transaction that may write. */
 export const TxnRequest = struct('TxnRequest', { Datacenter: string, Ops: list(TxnOp), Token: string })
 export type TxnRequest = ReturnType<typeof TxnRequest.of>
-/** A transaction that only reads, and so may have the options of a read. */
+/** A read-only transaction, which therefore accepts query options. */
 export const TxnReadRequest = struct('TxnReadRequest', { Datacenter: string, Ops: list(TxnOp), ...queryOptions })
 export type TxnReadRequest = ReturnType<typeof TxnReadRequest.of>
 
-/** A check's tags are null here where other answers show []. */
+/** A check's nil tags are null here, whereas other responses show []. */
 const TxnCheck = withJson(HealthCheck, {
   toJson: (check) => Object.assign(Object(HealthCheck.toJson(check)), { ServiceTags: check.ServiceTags }),
   fromJson: HealthCheck.fromJson,
 })
 
-/** What one operation gave back; one of the fields is set. */
+/** The result of one operation, with exactly one field set. */
 export const TxnResult = struct('TxnResult', {
   KV: jsonOmitEmpty(pointer(DirEntry)),
   Node: jsonOmitEmpty(pointer(Node)),
@@ -71,15 +74,15 @@ export const TxnResult = struct('TxnResult', {
   Check: jsonOmitEmpty(pointer(TxnCheck)),
 })
 export type TxnResult = ReturnType<typeof TxnResult.of>
-/** Why an operation failed; `OpIndex` is its place in the request, from 0. */
+/** The error of a failed operation. `OpIndex` is its zero-based position in the request. */
 export const TxnError = struct('TxnError', { OpIndex: int, What: string })
 export type TxnError = ReturnType<typeof TxnError.of>
 
-/** Answers a transaction. When there are errors, nothing was changed. */
+/** Response to a transaction. If there are errors, nothing was changed. */
 export const TxnResponse = struct('TxnResponse', { Results: list(TxnResult), Errors: list(TxnError) })
 export type TxnResponse = ReturnType<typeof TxnResponse.of>
 
-/** Answers TxnReadRequest; JSON shows the facts about the answer in the body. */
+/** Response to TxnReadRequest. Its JSON includes the query metadata in the body. */
 export const TxnReadResponse = struct('TxnReadResponse', {
   Results: list(TxnResult),
   Errors: list(TxnError),
@@ -114,7 +117,7 @@ const KVBodyOp = struct('KVTxnOp', {
   Session: string,
 })
 
-/** An operation as the body of /v1/txn has it. */
+/** An operation in the body of /v1/txn. */
 export const TxnBodyOp = struct('TxnOp', {
   KV: pointer(KVBodyOp),
   Node: pointer(TxnNodeOp),

@@ -1,10 +1,10 @@
 /**
- * How many nodes, services and instances a datacenter has.
+ * Schemas of usage reports: a datacenter's node, service and instance counts.
  */
 import { bool, int, map, string, struct } from '../schema.ts'
 import { QuerySource, queryMeta, queryOptions } from './common.ts'
 
-/** Asks for the usage of a datacenter; `Global` is for agents, who ask each datacenter then. */
+/** Queries a datacenter's usage. With `Global`, the agent queries every datacenter. */
 export const OperatorUsageRequest = struct('OperatorUsageRequest', {
   Datacenter: string,
   Global: bool,
@@ -15,7 +15,7 @@ export const OperatorUsageRequest = struct('OperatorUsageRequest', {
 })
 export type OperatorUsageRequest = ReturnType<typeof OperatorUsageRequest.of>
 
-/** The numbers of one datacenter. Billable are instances of services of users, with neither proxies nor gateways. */
+/** The counts for one datacenter. Billable instances are user services, excluding proxies and gateways. */
 export const ServiceUsage = struct('ServiceUsage', {
   Services: int,
   ServiceInstances: int,
@@ -26,6 +26,6 @@ export const ServiceUsage = struct('ServiceUsage', {
 })
 export type ServiceUsage = ReturnType<typeof ServiceUsage.of>
 
-/** Answers with the usage of each datacenter that was asked about, by its name. */
+/** Response with the usage of each queried datacenter, by name. */
 export const Usage = struct('Usage', { Usage: map(ServiceUsage), ...queryMeta })
 export type Usage = ReturnType<typeof Usage.of>

@@ -1,14 +1,14 @@
 /**
- * User events as the API shows them, and as gossip carries them.
+ * User events in their API form and their gossip encoding.
  *
- * Gossip's form is a msgpack map of what is not empty, in the order of its short keys, and in today's spec: strings of 32
- * bytes and more are str8, byte strings bin. No other message of ours is written so.
+ * The gossip encoding is a msgpack map of the non-empty fields, sorted by their short keys. Unlike every other message,
+ * it uses the current msgpack spec: str8 for strings of 32 bytes or more, and bin for byte strings.
  *
  * Source: docs/protocol/gossip.md §15.
  */
 import { bytes, decode, int, string, struct, uint } from '../schema.ts'
 
-/** A user event. The filters are regular expressions that say for which nodes it is. */
+/** A user event. The filters are regular expressions that select the target nodes. */
 export const UserEvent = struct('UserEvent', {
   ID: string,
   Name: string,
@@ -21,18 +21,18 @@ export const UserEvent = struct('UserEvent', {
 })
 export type UserEvent = ReturnType<typeof UserEvent.of>
 
-/** The version of the form below; events of a higher one are not understood. */
+/** The version of the encoding below. Events with a higher version are not supported. */
 export const USER_EVENT_VERSION = 1
 
 const WireEvent = struct('userEvent', { ID: string, n: string, nf: string, p: bytes, sf: string, tf: string, v: int })
 
-/** Reads an event from the payload that gossip carries, which has no `LTime`. @throws MSGPACK_… */
+/** Decodes an event from its gossip payload, which has no `LTime`. @throws MSGPACK_… */
 export function decodeUserEvent(encoded: Buffer): UserEvent {
   const { ID, n, nf, p, sf, tf, v } = decode(WireEvent, encoded)
   return UserEvent.of({ ID, Name: n, NodeFilter: nf, Payload: p, ServiceFilter: sf, TagFilter: tf, Version: v })
 }
 
-/** Writes an event as the payload that gossip spreads. */
+/** Encodes an event as a gossip payload. */
 export function encodeUserEvent(event: UserEvent): Buffer {
   const { ID, Name, NodeFilter, Payload, ServiceFilter, TagFilter, Version } = event
   const texts = { ID, n: Name, nf: NodeFilter }
@@ -61,7 +61,7 @@ function binary(content: Buffer): Buffer {
   return Buffer.concat([lengthBytes(0xc4, content.length), content])
 }
 
-/** The code and the length: one byte for it, or two under the next code. */
+/** Encodes a type code and a length: `code` with a one-byte length, or `code + 1` with a two-byte length. */
 function lengthBytes(code: number, length: number): Buffer {
   return length < 0x100 ? Buffer.from([code, length]) : Buffer.from([code + 1, length >> 8, length & 0xff])
 }

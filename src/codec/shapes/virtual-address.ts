@@ -1,23 +1,23 @@
 /**
- * The address that stands for a service as a whole, for clients whose connections are redirected into the mesh.
+ * Schemas of virtual IPs, which identify a service to clients that use transparent proxy.
  */
 import { bool, list, pointer, string, struct, wireOmitEmpty } from '../schema.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 import { DestinationConfig } from './config-entries-defaults.ts'
 import { PeeredServiceName } from './config-entries-resolved.ts'
 
-/** Which virtual address a service has in this datacenter. */
+/** A service's virtual IP in this datacenter. */
 export const VirtualAddress = struct('VirtualAddress', {
-  /** The service's name, with `?port=` for one of its named ports, and `?dc=` and its datacenter where that is another one. */
+  /** The service name, with `?port=` for a named port and `?dc=` for a service in another datacenter. */
   Service: string,
   Address: string,
-  /** Further ones, which somebody else gave the service, as Kubernetes does. */
+  /** Additional virtual IPs assigned externally, for example by Kubernetes. */
   Manual: list(string),
   ...raftIndex,
 })
 export type VirtualAddress = ReturnType<typeof VirtualAddress.of>
 
-/** Gives a service the virtual addresses that it has elsewhere, in the place of those that it was given before. */
+/** Replaces a service's externally assigned (manual) virtual IPs. */
 export const AssignServiceManualVIPsRequest = struct('AssignServiceManualVIPsRequest', {
   Datacenter: string,
   Service: string,
@@ -25,34 +25,37 @@ export const AssignServiceManualVIPsRequest = struct('AssignServiceManualVIPsReq
   ...queryOptions,
 })
 export type AssignServiceManualVIPsRequest = ReturnType<typeof AssignServiceManualVIPsRequest.of>
-/** Answers whether the service is one of the mesh, and which others had these addresses. */
+/** Reports whether the service is in the mesh, and which other services lost these addresses. */
 export const AssignServiceManualVIPsResponse = struct('AssignServiceManualVIPsResponse', {
   Found: bool,
   UnassignedFrom: list(PeeredServiceName),
 })
 export type AssignServiceManualVIPsResponse = ReturnType<typeof AssignServiceManualVIPsResponse.of>
 
-/** A service that a transparent proxy may call without having named it. */
+/** An implicit upstream, which a transparent proxy may call without declaring it. */
 export const VirtualUpstream = struct('VirtualUpstream', {
   Service: string,
-  /** The name of one of its ports; empty for the service as a whole. */
+  /** The name of one of the service's ports, or empty for the service as a whole. */
   Port: wireOmitEmpty(string),
   Datacenter: string,
-  /** The address that it has here. */
+  /** The service's virtual IP in this datacenter. */
   Address: string,
-  /** Further ones, which somebody else gave it. */
+  /** Additional virtual IPs assigned externally. */
   Manual: list(string),
-  /** Whether its instances may be called by their own addresses too. */
+  /** Whether instances may also be dialed directly at their own addresses. */
   DialedDirectly: bool,
-  /** How a service elsewhere is reached unless the caller's settings say it. */
+  /** The mesh gateway mode for a remote service, unless the caller's settings override it. */
   MeshGateway: string,
-  /** What it is called by instead, where it is outside of the mesh. */
+  /** For a destination outside the mesh, the addresses that are dialed instead of the virtual IP. */
   Destination: pointer(DestinationConfig),
-  /** Of its service-defaults if it is a destination, else of its address. The oldest keeps an address that several claim. */
+  /**
+   * The create index of the service-defaults entry for a destination, otherwise of the virtual IP. If several upstreams
+   * claim an address, the oldest wins.
+   */
   CreateIndex: wireOmitEmpty(raftIndex.CreateIndex),
 })
 export type VirtualUpstream = ReturnType<typeof VirtualUpstream.of>
-/** The services that one service may call, with the facts about the answer. */
+/** Response with the implicit upstreams of one service. */
 export const IndexedVirtualUpstreams = struct('IndexedVirtualUpstreams', {
   Upstreams: list(VirtualUpstream),
   ...queryMeta,
