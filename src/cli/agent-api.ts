@@ -1,7 +1,9 @@
 /**
- * The requests of one command to its agent: they end with Ctrl-C, and their errors have the frame that the command gives them.
+ * HTTP API requests from a CLI command to its agent. Ctrl-C cancels them, and each error gets a prefix that the command
+ * supplies.
  *
- * The frame ("Error listing services") is what Consul's users and scripts know; what stands behind it is the client's.
+ * The prefix ("Error listing services") matches Consul's CLI, which users and scripts rely on. The rest of the message
+ * comes from the HTTP client.
  */
 import { HanseError, messageOf } from '#base'
 import type { ApiAnswer, HttpClient, Query, Question, RequestOptions } from '#client'
@@ -19,41 +21,41 @@ export class AgentApi {
   }
 
   /**
-   * The answer to a question.
+   * Sends a GET request and decodes the response.
    *
-   * @param doing - frame of the error: "Error retrieving members"
+   * @param doing - error prefix, such as "Error retrieving members"
    * @throws REQUEST_FAILED
    */
   get<T>(doing: string, question: Question<T>, query: Query = {}): Promise<T> {
     return this.#framed(doing, () => this.#client.get(question, { query, signal: this.#signal }))
   }
 
-  /** The answer to a question, or undefined where there is no such thing. @throws REQUEST_FAILED */
+  /** Like `get()`, but returns undefined if the object does not exist. @throws REQUEST_FAILED */
   find<T>(doing: string, question: Question<T>, query: Query = {}): Promise<T | undefined> {
     return this.#framed(doing, () => this.#client.find(question, { query, signal: this.#signal }))
   }
 
-  /** Writes something; the answer is what was written. @throws REQUEST_FAILED */
+  /** Sends a write request and returns the object as written. @throws REQUEST_FAILED */
   write<T>(doing: string, method: string, question: Question<T>, body: unknown, query: Query = {}): Promise<T> {
     return this.#framed(doing, () => this.#client.send(method, question, { query, body, signal: this.#signal }))
   }
 
-  /** A request that must be answered with 200. @throws REQUEST_FAILED */
+  /** Sends a request and fails unless the status is 200. @throws REQUEST_FAILED */
   send(doing: string, method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
     return this.#framed(doing, () => this.#client.expect(method, path, { ...options, signal: this.#signal }))
   }
 
-  /** The answer of a GET, whether it found something (200) or not (404). @throws REQUEST_FAILED */
+  /** Sends a GET request and returns the raw response for status 200 or 404. @throws REQUEST_FAILED */
   ask(doing: string, path: string, query: Query): Promise<ApiAnswer> {
     return this.#framed(doing, () => this.#client.ask(path, { query, signal: this.#signal }))
   }
 
-  /** A long answer and its index: to be read as it arrives. @throws REQUEST_FAILED */
+  /** Returns the index and the streamed body of a large response. @throws REQUEST_FAILED */
   async open(doing: string, path: string): Promise<{ readonly index: number; readonly body: AsyncIterable<Buffer> }> {
     return this.#framed(doing, () => this.#client.open('GET', path, { signal: this.#signal }))
   }
 
-  /** An answer without end, as it arrives. @throws REQUEST_FAILED */
+  /** Yields the chunks of an unbounded streaming response. @throws REQUEST_FAILED */
   async *stream(doing: string, path: string, query: Query): AsyncGenerator<Buffer> {
     try {
       yield* this.#client.stream('GET', path, { query, signal: this.#signal })
@@ -76,7 +78,10 @@ export class AgentApi {
   }
 }
 
-/** Runs with the agent that flags and environment name. @throws FILE_UNREADABLE, ADDRESS_INVALID */
+/**
+ * Calls `run` with a client for the agent that the flags and environment select. @throws FILE_UNREADABLE,
+ * ADDRESS_INVALID
+ */
 export async function withAgent(context: CommandContext, run: (agent: AgentApi) => Promise<number>): Promise<number> {
   const client = apiClient(context)
   try {

@@ -1,5 +1,5 @@
 /**
- * `hanse agent`: runs a server until a signal or `hanse leave` ends it. SIGHUP reloads.
+ * `hanse agent`: runs a server until a signal or `hanse leave` stops it. SIGHUP reloads the configuration.
  */
 import { flushCompileCache } from 'node:module'
 import type { Agent, LoadedConfig } from '#agent'
@@ -21,7 +21,7 @@ import { logOutput } from './log-output.ts'
 import { writePidFile } from './pid-file.ts'
 import { isInterruption } from './signals.ts'
 
-/** Does something with a file that the configuration names. @throws FILE_UNWRITABLE */
+/** Runs an operation on a configured file and wraps its errors. @throws FILE_UNWRITABLE */
 function withFile<T>(path: string, work: () => T): T {
   try {
     return work()
@@ -30,7 +30,7 @@ function withFile<T>(path: string, work: () => T): T {
   }
 }
 
-/** Runs a server to its end. @returns the exit status */
+/** Runs a server until it stops. @returns the exit status */
 async function serve(
   { config, files }: LoadedConfig,
   logSink: LogSink,
@@ -43,16 +43,18 @@ async function serve(
   let running: Agent | undefined
   let isReloadDue = false
   const reload = () => {
-    if (running === undefined) log.info('the configuration is read again as soon as the start is done')
+    if (running === undefined) log.info('configuration reload deferred until startup completes')
     isReloadDue = running === undefined
     running
       ?.reload()
-      .catch((error: unknown) => log.error('reload failed, the old configuration stays', { error: messageOf(error) }))
+      .catch((error: unknown) =>
+        log.error('reload failed, keeping the previous configuration', { error: messageOf(error) }),
+      )
   }
-  // Before the start, which may take long: the files that were read may have changed when it is done.
+  // Install the handler before startup, which can be slow: the configuration files may change in the meantime.
   process.on('SIGHUP', reload)
   const emptied = (paths: readonly string[]) =>
-    log.warn('no automatic reload while a file that had content is empty; SIGHUP or `hanse reload` takes it as it is', {
+    log.warn('automatic reload paused because a file became empty; use SIGHUP or `hanse reload` to load it anyway', {
       files: paths.join(','),
     })
   const following = config.autoReload ? followFiles(files, systemClock, { changed: reload, emptied }) : undefined
@@ -66,15 +68,15 @@ async function serve(
     { config, reloadConfig: () => following?.read(load) ?? load() },
     { logSink, clock: systemClock, random: systemRandom, signal },
   )
-  // Stopped while it waits for the other servers of its datacenter: that is no failure.
+  // An interrupt while waiting for the datacenter's other servers is not a failure.
   const agent = await started.catch((error: unknown) => {
     endReloads()
     if (isInterruption(error, signal)) return undefined
     throw error
   })
   if (agent === undefined) return 0
-  // Compiled code goes to disk now, not at the end of the process: who starts next (the second datacenter of `hanse up`)
-  // finds it, starts in half the time, and does without the compiler's 45 MB.
+  // Write the V8 compile cache now instead of at exit. The next process (the second datacenter of `hanse up`) then
+  // starts in half the time and avoids the compiler's 45 MB of memory.
   flushCompileCache()
   running = agent
   if (isReloadDue) reload()
@@ -99,10 +101,9 @@ async function serve(
 
 export const command: Command = {
   name: 'agent',
-  usage: '[flags of the configuration]',
-  help: `Runs a server of a datacenter. Its settings come from -config-file and -config-dir (JSON or HCL) and from flags; see
-docs/configuration.md. SIGTERM and SIGINT stop it, SIGHUP reloads what can be reloaded, SIGUSR1 writes all metrics to
-standard error.`,
+  usage: '[configuration flags]',
+  help: `Runs a server. Settings come from -config-file and -config-dir (JSON or HCL) and from flags; see docs/configuration.md.
+SIGTERM and SIGINT stop the server, SIGHUP reloads the reloadable settings, and SIGUSR1 dumps all metrics to standard error.`,
   flags: {},
   rawArgs: true,
   async run(context) {

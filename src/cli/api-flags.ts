@@ -1,5 +1,5 @@
 /**
- * Flags and environment that every command that talks to an agent has, and the client made of them.
+ * Flags and environment variables shared by all commands that call an agent, and the HTTP client built from them.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,29 +15,33 @@ export const CLIENT_FLAGS: FlagSpecs = {
   'http-addr': {
     kind: 'string',
     value: 'address',
-    help: 'Address of the agent (CONSUL_HTTP_ADDR), default 127.0.0.1:8500',
+    help: 'HTTP address of the agent (CONSUL_HTTP_ADDR; default: 127.0.0.1:8500)',
   },
   token: { kind: 'string', value: 'token', help: 'ACL token (CONSUL_HTTP_TOKEN)' },
-  'token-file': { kind: 'string', value: 'file', help: 'File that holds the ACL token (CONSUL_HTTP_TOKEN_FILE)' },
-  'ca-file': { kind: 'string', value: 'file', help: 'CA that signed the agent’s certificate (CONSUL_CACERT)' },
-  'ca-path': { kind: 'string', value: 'directory', help: 'Directory of such CAs (CONSUL_CAPATH)' },
-  'client-cert': { kind: 'string', value: 'file', help: 'Certificate to show to the agent (CONSUL_CLIENT_CERT)' },
-  'client-key': { kind: 'string', value: 'file', help: 'Its key (CONSUL_CLIENT_KEY)' },
+  'token-file': { kind: 'string', value: 'file', help: 'File containing the ACL token (CONSUL_HTTP_TOKEN_FILE)' },
+  'ca-file': { kind: 'string', value: 'file', help: 'CA certificate used to verify the agent (CONSUL_CACERT)' },
+  'ca-path': {
+    kind: 'string',
+    value: 'directory',
+    help: 'Directory of CA certificates used to verify the agent (CONSUL_CAPATH)',
+  },
+  'client-cert': { kind: 'string', value: 'file', help: 'Client certificate for mTLS (CONSUL_CLIENT_CERT)' },
+  'client-key': { kind: 'string', value: 'file', help: 'Private key of the client certificate (CONSUL_CLIENT_KEY)' },
   'tls-server-name': {
     kind: 'string',
     value: 'name',
-    help: 'Name in the agent’s certificate (CONSUL_TLS_SERVER_NAME)',
+    help: 'Server name used to verify the agent’s certificate (CONSUL_TLS_SERVER_NAME)',
   },
 }
 
 export const SERVER_FLAGS: FlagSpecs = {
-  datacenter: { kind: 'string', value: 'name', help: 'Datacenter to ask, default that of the agent' },
-  stale: { kind: 'bool', help: 'Any server may answer' },
+  datacenter: { kind: 'string', value: 'name', help: 'Datacenter to query (default: the agent’s datacenter)' },
+  stale: { kind: 'bool', help: 'Allow stale reads from any server' },
 }
 
 export const API_FLAGS: FlagSpecs = { ...CLIENT_FLAGS, ...SERVER_FLAGS }
 
-/** Reads a file that a flag or a variable names. @throws FILE_UNREADABLE, TEXT_ENCODING */
+/** Reads a text file named by a flag or an environment variable. @throws FILE_UNREADABLE, TEXT_ENCODING */
 export function readTextFile(path: string): string {
   try {
     return pemTextOf(readFileSync(path), path)
@@ -47,13 +51,15 @@ export function readTextFile(path: string): string {
   }
 }
 
-/** An empty CA stands for none, and with none every public one is trusted. @throws FILE_UNREADABLE */
+/**
+ * Rejects an empty CA file. TLS would treat it as "no CA configured" and trust every public CA. @throws FILE_UNREADABLE
+ */
 export function refuseEmptyCa(pem: string | undefined, path = ''): void {
   if (pem?.trim() === '')
-    throw cliError('FILE_UNREADABLE', { path, reason: 'it is empty, and must hold the certificate of a CA' })
+    throw cliError('FILE_UNREADABLE', { path, reason: 'the file is empty, but must contain a CA certificate' })
 }
 
-/** All certificates of a directory, as one text. @throws FILE_UNREADABLE */
+/** Concatenates all certificate files in a directory. @throws FILE_UNREADABLE */
 export function readCaDirectory(path: string): string {
   let names: string[]
   try {
@@ -71,14 +77,17 @@ export function readCaDirectory(path: string): string {
 
 type Where = Pick<CommandContext, 'flags' | 'env'> & Partial<Pick<CommandContext, 'warn'>>
 
-/** The client of the agent that flags and environment name. @throws FILE_UNREADABLE, ADDRESS_INVALID, X509_* */
+/**
+ * Creates an HTTP client for the agent that the flags and environment select. @throws FILE_UNREADABLE, ADDRESS_INVALID,
+ * X509_*
+ */
 export function apiClient(where: Where): HttpClient {
   return new HttpClient(clientOptions(where))
 }
 
 /**
- * The client of programs that go on running: where the environment names an auth method, it logs in with what CONSUL_LOGIN_* say,
- * and again when it must.
+ * Creates the HTTP client for long-running commands. If the environment names an auth method, the client logs in using
+ * the CONSUL_LOGIN_* variables, and logs in again when necessary.
  */
 export function programClient(where: Where): HttpClient {
   const { env } = where
@@ -90,13 +99,15 @@ export function programClient(where: Where): HttpClient {
   return new LoginClient(clientOptions(where), { method, bearerTokenFile, meta, ...(datacenter ? { datacenter } : {}) })
 }
 
-/** Consul's usual port for HTTPS: with this port and a CA, an address without a protocol is one of HTTPS. */
+/** Consul's conventional HTTPS port. An address with this port and no scheme uses HTTPS if a CA is configured. */
 const HTTPS_PORT = /:8501$/
 
-/** Whether this is another namespace or partition than "default", which every datacenter has. */
+/** Whether a namespace or partition name is set to something other than "default", which every datacenter has. */
 const isOther = (name: string | undefined): name is string => name !== undefined && name !== '' && name !== 'default'
 
-/** What flags and environment say of the agent and the token. @throws FILE_UNREADABLE, X509_* */
+/**
+ * Builds the HTTP client options (address, token, TLS) from the flags and environment. @throws FILE_UNREADABLE, X509_*
+ */
 export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
   const pick = (flag: string, variable: string) => flags.string(flag) ?? (env[variable] || undefined)
   const file = (flag: string, variable: string) => {
@@ -137,7 +148,7 @@ export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
   }
 }
 
-/** Says each thing once, however often it is told. */
+/** Wraps an output function so that it prints each distinct line only once. */
 function once(say: (line: string) => void): (line: string) => void {
   const said = new Set<string>()
   return (line) => {

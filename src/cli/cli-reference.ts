@@ -1,7 +1,7 @@
 /**
- * docs/cli.md, made from the commands. A test holds the file equal to this, so it cannot go stale.
+ * Generates docs/cli.md from the command definitions. A test fails if the file is out of date.
  *
- * To write it anew: `node src/cli/cli-reference.ts > docs/cli.md` with the pinned Node.
+ * To regenerate it, run `node src/cli/cli-reference.ts > docs/cli.md` with the pinned Node version.
  */
 import { API_FLAGS, CLIENT_FLAGS, SERVER_FLAGS } from './api-flags.ts'
 import type { Command, FlagSpecs } from './command.ts'
@@ -10,21 +10,21 @@ import { about } from './help.ts'
 
 const INTRODUCTION = `# Commands
 
-\`hanse <command> [flags] [arguments]\`. Names, flags, output and exit statuses are Consul's where Consul has the command.
+\`hanse <command> [flags] [arguments]\`. Commands that also exist in Consul have the same name, flags, output and exit statuses.
 
-- Flags are written \`-flag value\`, \`-flag=value\` or with two dashes, before the arguments; \`--\` ends them. A flag that is
-  yes or no takes no separate value.
-- \`-h\` shows the flags of a command, \`hanse help\` all commands. A slip is answered with the nearest known word.
-- Results go to standard output; errors, warnings and hints to standard error.
+- Write flags as \`-flag value\` or \`-flag=value\`, with one or two dashes, before the arguments. \`--\` stops flag parsing.
+  A boolean flag takes no separate value.
+- \`-h\` shows a command's flags, and \`hanse help\` lists all commands. For a mistyped command or flag, Hanse suggests the closest match.
+- Results go to standard output. Errors, warnings and hints go to standard error.
 
-| exit status | when |
+| exit status | meaning |
 | --- | --- |
-| 0 | done |
-| 1 | failed; the error is on standard error |
-| 127 | no such command |
-| 130 | ended by Ctrl-C or SIGTERM |
+| 0 | success |
+| 1 | failure; the error is on standard error |
+| 127 | unknown command |
+| 130 | interrupted by Ctrl-C or SIGTERM |
 
-Some commands have more; they say so below.
+Commands that use additional exit statuses list them below.
 `
 
 const code = (text: string): string => `\`${text}\``
@@ -53,25 +53,25 @@ function section(command: Command): string {
     about(command),
     exits.join('\n'),
     Object.keys(own).length > 0 ? flagTable(own) : '',
-    asks ? `Takes the [flags of a client](#flags-of-a-client)${elsewhere ? ' and `-datacenter`, `-stale`' : ''}.` : '',
+    asks ? `Also accepts the [client flags](#client-flags)${elsewhere ? ' and `-datacenter`, `-stale`' : ''}.` : '',
   ]
     .filter((part) => part !== '')
     .join('\n\n')
 }
 
-/** The whole page. Loads every command. */
+/** Renders the whole page. Loads every command module. */
 export async function renderCliReference(): Promise<string> {
   const sections: string[] = []
   for (const name of Object.keys(COMMANDS).sort()) {
     const entry = COMMANDS[name]
     if (entry) sections.push(section((await entry.load()).command))
   }
-  const client = `## Flags of a client
+  const client = `## Client flags
 
-Commands that talk to an agent have these flags; the environment variable in parentheses stands for a flag that is not
-given. An address without https:// is one of HTTP, unless CONSUL_HTTP_SSL=true. CONSUL_HTTP_SSL_VERIFY=false is read too, and
-CONSUL_HTTP_AUTH=user:password for a proxy before the agent. There are no namespaces and partitions: where CONSUL_NAMESPACE or
-CONSUL_PARTITION is set, the agent refuses the requests.
+All commands that call an agent accept these flags. If you omit a flag, the environment variable in parentheses is used.
+An address without https:// uses plain HTTP, unless CONSUL_HTTP_SSL=true. CONSUL_HTTP_SSL_VERIFY=false disables certificate
+verification, and CONSUL_HTTP_AUTH=user:password sets basic authentication for a proxy in front of the agent. Hanse does not support
+namespaces or partitions: if CONSUL_NAMESPACE or CONSUL_PARTITION is set, the agent rejects the requests.
 
 ${flagTable(API_FLAGS)}`
   return `${[INTRODUCTION.trimEnd(), ...sections, client].join('\n\n')}\n`

@@ -1,8 +1,8 @@
 /**
- * Columns as Consul prints them: left aligned, two spaces between, nothing behind the last.
+ * Table output in Consul's format: left-aligned columns, separated by two spaces, without trailing spaces.
  */
 
-/** Writes rows as lines whose cells stand below each other. @param gutter - spaces between columns */
+/** Formats rows as aligned columns. @param gutter - number of spaces between columns */
 export function columns(rows: readonly (readonly string[])[], gutter = 2): string {
   const widths: number[] = []
   for (const row of rows)

@@ -1,8 +1,8 @@
 /**
- * What a command is, and how its flags are read: Go's way, as Consul's users type them.
+ * The `Command` interface and the flag parser, which accepts Go's flag syntax as Consul's CLI does.
  *
- * `-flag value`, `-flag=value` and the same with two dashes; a boolean flag takes no separate value; the first word that
- * is no flag, or `--`, ends the flags.
+ * Flags are written `-flag value` or `-flag=value`, with one or two dashes. A boolean flag takes no separate value.
+ * Parsing stops at `--` or at the first argument that is not a flag.
  */
 import type { Readable, Writable } from 'node:stream'
 import { parseDuration } from '#base'
@@ -10,17 +10,17 @@ import { cliError } from './errors.ts'
 
 const NS_PER_MS = 1e6
 
-/** A flag of a command: what it takes, and what the help says of it. */
+/** Type and help text of a flag. */
 export interface FlagSpec {
   readonly kind: 'string' | 'bool' | 'number' | 'list'
   readonly help: string
-  /** The word for the value in the help: `-name=<value>`. */
+  /** Placeholder for the value in the help text: `-name=<value>`. */
   readonly value?: string
 }
 
 export type FlagSpecs = Readonly<Record<string, FlagSpec>>
 
-/** Values of the flags that were given. */
+/** The parsed flag values of one invocation. */
 export class Flags {
   readonly #values: ReadonlyMap<string, readonly string[]>
 
@@ -32,7 +32,7 @@ export class Flags {
     return this.#values.has(name)
   }
 
-  /** The last value given. */
+  /** Returns the flag's value. If the flag was repeated, the last value wins. */
   string(name: string): string | undefined {
     return this.#values.get(name)?.at(-1)
   }
@@ -42,16 +42,16 @@ export class Flags {
     return text !== undefined && text !== 'false' && text !== '0'
   }
 
-  /** @throws FLAG_VALUE when it is no whole number */
+  /** @throws FLAG_VALUE if the value is not an integer */
   number(name: string): number | undefined {
     const text = this.string(name)
     if (text === undefined) return undefined
     if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
-      throw cliError('FLAG_VALUE', { flag: name, value: text, wanted: 'a whole number' })
+      throw cliError('FLAG_VALUE', { flag: name, value: text, wanted: 'an integer' })
     return Number(text)
   }
 
-  /** A duration, in milliseconds. @throws FLAG_VALUE when it is none */
+  /** Returns a duration flag in milliseconds. @throws FLAG_VALUE if the value is not a duration */
   durationMs(name: string): number | undefined {
     const text = this.string(name)
     if (text === undefined) return undefined
@@ -64,7 +64,9 @@ export class Flags {
     return this.#values.get(name) ?? []
   }
 
-  /** Values of a list flag that are `key=value`, in order. @throws FLAG_VALUE for one without "=" or key */
+  /**
+   * Returns the `key=value` pairs of a repeatable flag, in order. @throws FLAG_VALUE if a value has no "=" or no key
+   */
   pairs(name: string): readonly (readonly [key: string, value: string])[] {
     return this.list(name).map((text) => {
       const equals = text.indexOf('=')
@@ -73,7 +75,7 @@ export class Flags {
     })
   }
 
-  /** One of the given words, or the first of them. @throws FLAG_VALUE */
+  /** Returns the value of an enum flag. The default is the first of `words`. @throws FLAG_VALUE */
   choice<const T extends string>(name: string, words: readonly [T, ...T[]]): T {
     const text = this.string(name)
     if (text === undefined) return words[0]
@@ -83,55 +85,55 @@ export class Flags {
   }
 }
 
-/** Where a command reads and writes, and what surrounds it. */
+/** A command's environment variables, standard streams and abort signal. */
 export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly stdin: Readable
   readonly stdout: Writable
   readonly stderr: Writable
-  /** Aborted by Ctrl-C and SIGTERM; a second signal ends the process at once. */
+  /** Aborted by Ctrl-C or SIGTERM. A second signal terminates the process immediately. */
   readonly signal: AbortSignal
 }
 
-/** What a command was called with, and what it may use. */
+/** The parsed command line and the output helpers that a command receives. */
 export interface CommandContext extends CommandIo {
   readonly flags: Flags
-  /** The words after the flags. */
+  /** Positional arguments. */
   readonly args: readonly string[]
-  /** Every command there is, loaded, with what the overview says of it. */
+  /** Loads all commands, each with its one-line summary. */
   commands(): Promise<readonly (Command & { readonly summary: string })[]>
-  /** One line to standard output. */
+  /** Writes a line to standard output. */
   print(line: string): void
-  /** One line to standard error. */
+  /** Writes a line to standard error. */
   warn(line: string): void
 }
 
-/** A command of the program, as the help shows it and as it runs. */
+/** A CLI command: its help text, flags and implementation. */
 export interface Command {
-  /** Words after `hanse`: "catalog services". */
+  /** The words after `hanse`, such as "catalog services". */
   readonly name: string
-  /** What stands after the flags in the usage line. */
+  /** The positional arguments in the usage line. */
   readonly usage?: string
-  /** Below the usage line, where there is more to say than the overview does (commands.ts). */
+  /** Description below the usage line, if the summary in commands.ts is not enough. */
   readonly help?: string
   readonly flags: FlagSpecs
-  /** Flags may stand behind the arguments, too: none of these begins with a dash. */
+  /** Allows flags after positional arguments. Only for commands whose arguments never start with a dash. */
   readonly flagsAnywhere?: boolean
-  /** Flags are left to the command: it gets all words as args. */
+  /** Skips flag parsing: the command receives the whole command line in `args`. */
   readonly rawArgs?: boolean
-  /** Least and most words after the flags; none when missing. */
+  /** Minimum and maximum number of positional arguments. Default: none are accepted. */
   readonly args?: readonly [least: number, most: number]
-  /** Exit statuses beside 0 (done) and 1 (failed), and what they say. */
+  /** Meaning of the exit statuses other than 0 (success) and 1 (failure). */
   readonly exits?: Readonly<Record<number, string>>
   /** @returns the exit status */
   run(context: CommandContext): Promise<number>
 }
 
 /**
- * Splits words into flags and arguments.
+ * Splits a command line into flags and positional arguments.
  *
- * @param options - `flagsAnywhere`: an argument does not end the flags
- * @throws FLAG_UNKNOWN naming the nearest flag, FLAG_VALUE where a value is missing
+ * @param options - `flagsAnywhere`: continue to parse flags after a positional argument
+ * @throws FLAG_UNKNOWN with the closest known flag; FLAG_VALUE if a value is missing
  */
 export function parseFlags(
   words: readonly string[],
@@ -177,9 +179,9 @@ export function parseFlags(
 const boolText = (value: string): string => (/^(true|1|t)$/i.test(value) ? 'true' : 'false')
 
 /**
- * Checks how many words a command was called with.
+ * Checks the number of positional arguments.
  *
- * @throws ARGUMENT_COUNT when there are fewer or more words than the command takes
+ * @throws ARGUMENT_COUNT if there are too few or too many
  */
 export function checkArgs(command: Command, args: readonly string[]): void {
   const [least, most] = command.args ?? [0, 0]
@@ -189,14 +191,17 @@ export function checkArgs(command: Command, args: readonly string[]): void {
   throw cliError('ARGUMENT_COUNT', { name: command.name, wanted: String(wanted), given: args.length, usage })
 }
 
-/** Fewer characters are too few to take a word for the beginning of a known one. */
+/** A shorter input is not treated as a prefix of a known word. */
 const MIN_PREFIX_CHARACTERS = 3
 
-/** The known word with the fewest edits, if that is near enough to be a slip; else one that begins so. */
+/**
+ * Suggests a correction for a typo: the known word with the smallest edit distance, or, if none is close enough, a
+ * known word with this prefix.
+ */
 export function nearest(word: string, known: readonly string[]): string {
   const begins = word.length < MIN_PREFIX_CHARACTERS ? undefined : known.find((each) => each.startsWith(word))
   let best = begins ?? ''
-  // A slip leaves most of the word as it was.
+  // A typo changes only a small part of the word.
   let bestDistance = Math.min(Math.max(2, Math.floor(word.length / 3)) + 1, word.length)
   for (const candidate of known) {
     if (Math.abs(candidate.length - word.length) >= bestDistance) continue

@@ -1,17 +1,17 @@
 /**
- * Scripts that complete command lines in a shell, made from the table of commands and their flags, as the help is.
+ * Generates shell completion scripts (bash, zsh, fish) from the command and flag definitions.
  *
- * Each script knows two things of what was typed: the words of the command, and whether the last one begins with a dash.
- * Where neither a command nor a flag fits, the shell completes names of files.
+ * Each script looks at the command words typed so far and at whether the last word starts with a dash. If no command or
+ * flag matches, the shell falls back to file names.
  */
 import type { Command } from './command.ts'
 
-/** A command with a line of what it does. */
+/** A command with its one-line summary. */
 type Described = Command & { readonly summary: string }
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
-/** Words → the words that may follow, and the flags of the command that they name. */
+/** For a command prefix (`words`), the subcommands that can follow and the flags of that command. */
 interface CompletionPoint {
   readonly words: string
   readonly next: readonly string[]
@@ -40,7 +40,7 @@ function placesOf(commands: readonly Described[]): readonly CompletionPoint[] {
     .map((words) => ({ words, next: [...(next.get(words) ?? [])].sort(), flags: flags.get(words) ?? [] }))
 }
 
-/** The cases of a shell's `case`, each of which sets `next` and `flags`. */
+/** Renders the branches of a shell `case` statement. Each branch sets `next` and `flags`. */
 function cases(places: readonly CompletionPoint[]): string {
   return places
     .map(({ words, next, flags }) => `    '${words}') next='${next.join(' ')}' flags='${flags.join(' ')}' ;;`)
@@ -48,9 +48,9 @@ function cases(places: readonly CompletionPoint[]): string {
 }
 
 /**
- * Bash, and zsh through its own loader of such functions: both have `case` and `compgen`.
+ * Renders the bash script. zsh runs the same script through bashcompinit.
  *
- * The command is the longest beginning of the line that the table knows; words behind it are arguments.
+ * The command is the longest known prefix of the line. The remaining words are arguments.
  */
 function bash(places: readonly CompletionPoint[]): string {
   return `_hanse() {
@@ -82,7 +82,10 @@ autoload -U +X bashcompinit && bashcompinit
 ${bash(places)}`
 }
 
-/** Fish asks a condition for each offer: whether the line has these words and no other command behind them. */
+/**
+ * Renders the fish script. fish evaluates a condition for each candidate: the line must have these command words and no
+ * further subcommand.
+ */
 function fish(commands: readonly Described[], places: readonly CompletionPoint[]): string {
   const quoted = (text: string) => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
   const summaries = new Map(commands.map(({ name, summary }) => [name, summary]))
@@ -111,7 +114,7 @@ ${[...offers, ...flags].join('\n')}
 `
 }
 
-/** Writes the script that lets a shell complete the commands and their flags. @param commands - all of them, loaded */
+/** Returns the completion script for a shell. @param commands - all commands, already loaded */
 export function completionScript(shell: Shell, commands: readonly Described[]): string {
   const places = placesOf(commands)
   if (shell === 'fish') return fish(commands, places)

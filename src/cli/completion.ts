@@ -1,5 +1,5 @@
 /**
- * `hanse completion`: prints the script with which a shell completes commands and flags.
+ * `hanse completion`: prints a shell completion script for commands and flags.
  */
 import type { Command } from './command.ts'
 import { completionScript, type Shell } from './completion-script.ts'
@@ -10,17 +10,17 @@ const SHELLS: readonly Shell[] = ['bash', 'zsh', 'fish']
 export const command: Command = {
   name: 'completion',
   usage: 'bash, zsh or fish',
-  help: `Prints a script that completes the commands of hanse and their flags:
+  help: `Prints a shell completion script for hanse commands and flags. To install it:
 
   bash: source <(hanse completion bash)                                    in ~/.bashrc
-  zsh:  source <(hanse completion zsh)                                     in ~/.zshrc, behind compinit
+  zsh:  source <(hanse completion zsh)                                     in ~/.zshrc, after compinit
   fish: hanse completion fish > ~/.config/fish/completions/hanse.fish`,
   args: [1, 1],
   flags: {},
   async run({ args, commands, stdout }) {
     const shell = SHELLS.find((each) => each === args[0])
     if (!shell)
-      throw cliError('ARGUMENTS', { message: `Complete for "${args[0]}": it is none of ${SHELLS.join(', ')}` })
+      throw cliError('ARGUMENTS', { message: `Unsupported shell "${args[0]}": must be one of ${SHELLS.join(', ')}` })
     stdout.write(completionScript(shell, await commands()))
     return 0
   },

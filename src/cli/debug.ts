@@ -1,8 +1,8 @@
 /**
- * `hanse debug`: what an agent says of itself for a while, in one archive for whoever looks for a fault.
+ * `hanse debug`: captures an agent's diagnostics, metrics and logs over a period, in one archive for troubleshooting.
  *
- * It takes only answers that the API gives to other commands as well, so it holds no secrets; names, addresses and log lines are
- * as they are.
+ * The archive contains only responses that the API also gives to other commands, so it has no secrets. Names, addresses
+ * and log lines are not redacted.
  */
 import { createReadStream, createWriteStream, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
@@ -20,11 +20,11 @@ import { cliError } from './errors.ts'
 
 const DURATION_MS = 300_000
 const INTERVAL_MS = 30_000
-/** The log of a busy agent at level debug; what comes after so much is left out. */
+/** Limit for the captured debug log, which grows quickly on a busy agent. Later lines are dropped. */
 const MAX_LOG_BYTES = 256 * 1024 * 1024
 const NS_PER_MS = 1e6
 const MS_PER_S = 1000
-/** Names in a tar archive have 100 ASCII characters; this leaves room for those of the files. */
+/** Tar entry names are limited to 100 ASCII characters. This leaves room for the file names. */
 const MAX_FOLDER_CHARACTERS = 64
 const OWNER_ONLY = { file: 0o600, directory: 0o700 }
 
@@ -34,7 +34,7 @@ interface DebugFile {
   readonly query?: Query
 }
 
-/** What is asked once, by the word of -capture. */
+/** The requests that are made only once, by -capture target. */
 const ONCE: Readonly<Record<string, readonly DebugFile[]>> = {
   agent: [{ file: 'agent.json', path: AGENT_SELF.path }],
   host: [{ file: 'host.json', path: '/v1/agent/host' }],
@@ -74,16 +74,16 @@ function planOf(flags: Flags, wallMs: number): Plan {
 
 export const command: Command = {
   name: 'debug',
-  help: `Asks the agent once for its settings, its machine, the members of its pools and the state of the federation, then follows
-its metrics and its log. After -duration, or at Ctrl-C, all of it is in one archive, readable for its owner only.
-It holds no tokens and no keys, but names, addresses and log lines as they are: look through it before you hand it on.`,
+  help: `Captures the agent's configuration, host information, gossip members and federation status, then records its metrics and log.
+After -duration, or on Ctrl-C, writes everything to an archive that only its owner can read.
+The archive contains no tokens or keys, but names, addresses and log lines are not redacted. Review it before you share it.`,
   flags: {
     ...CLIENT_FLAGS,
-    duration: { kind: 'string', value: 'duration', help: 'How long to follow metrics and log, default 5m' },
-    interval: { kind: 'string', value: 'duration', help: 'Time from one look at the metrics to the next, default 30s' },
-    capture: { kind: 'list', value: 'targets', help: `What to gather, default all: ${TARGETS.join(', ')}` },
-    output: { kind: 'string', value: 'path', help: 'Path of the archive, without its ending .tar.gz' },
-    archive: { kind: 'bool', help: 'Make an archive; -archive=false: leave a directory' },
+    duration: { kind: 'string', value: 'duration', help: 'How long to record metrics and logs (default: 5m)' },
+    interval: { kind: 'string', value: 'duration', help: 'Interval between metrics samples (default: 30s)' },
+    capture: { kind: 'list', value: 'targets', help: `Data to capture (default: all): ${TARGETS.join(', ')}` },
+    output: { kind: 'string', value: 'path', help: 'Path of the archive, without the .tar.gz extension' },
+    archive: { kind: 'bool', help: 'Create an archive; -archive=false writes a directory instead' },
   },
   async run(context) {
     const { flags, print, signal } = context
@@ -139,7 +139,7 @@ function makeDirectory(path: string): void {
   }
 }
 
-/** The files of one run. What cannot be gathered is reported and noted, and the rest is gathered all the same. */
+/** The files of one capture. If a target fails, the failure is printed and recorded, and the other targets continue. */
 class Capture {
   readonly files: string[] = []
   readonly #context: CommandContext
@@ -161,7 +161,7 @@ class Capture {
     }
   }
 
-  /** One line of JSON for each look, the first of them at once. */
+  /** Writes one JSON line per metrics sample. The first sample is taken immediately. */
   metrics(signal: AbortSignal): Promise<void> {
     return this.#into('metrics', 'metrics.json', async (write) => {
       await withAgent(this.#context, async (agent) => {
@@ -186,7 +186,7 @@ class Capture {
     })
   }
 
-  /** Says in the archive itself what it is. */
+  /** Writes index.json, which describes the capture. */
   finish(): void {
     const { targets, durationMs, intervalMs } = this.#plan
     const index = {
@@ -220,7 +220,7 @@ class Capture {
   }
 }
 
-/** Puts the files into an archive, and takes their directory away. */
+/** Packs the files into a .tar.gz archive and removes their directory. */
 async function archive({ directory }: Plan, path: string, names: readonly string[], wallMs: number): Promise<void> {
   const folder = basename(directory)
     .replace(/[^\w.-]/g, '_')

@@ -1,6 +1,6 @@
 /**
- * Config entries and intentions as people write them: HCL or JSON, in a file or piped in. What the keys mean is the
- * server's business; commands need the text as one object, and a few words of it.
+ * Reads config entries and intentions written in HCL or JSON, from a file or standard input. The server validates the
+ * fields. Commands need only the parsed object and a few of its string fields.
  */
 import { HanseError, messageOf } from '#base'
 import { parseHcl } from '#codec'
@@ -8,14 +8,14 @@ import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 import { readText } from './input.ts'
 
-/** An object that was read from a file in HCL or JSON. */
+/** An object parsed from HCL or JSON. */
 export type EntryText = ReturnType<typeof parseHcl>
 
 /**
- * The object that a file, or "-" for standard input, holds.
+ * Parses the object in a file, or in standard input if the name is "-".
  *
- * @param doing - frame of the error: "Failed to decode config entry input"
- * @throws FILE_UNREADABLE, INPUT_TOO_LARGE; ARGUMENTS where it is neither JSON nor HCL
+ * @param doing - error prefix, such as "Failed to decode config entry input"
+ * @throws FILE_UNREADABLE, INPUT_TOO_LARGE; ARGUMENTS if the text is neither JSON nor HCL
  */
 export async function readEntryText(
   word: string,
@@ -32,7 +32,7 @@ export async function readEntryText(
   }
 }
 
-/** A key of the object, spelt as JSON or as HCL has it: "Kind" or "kind"; empty where it is no text. */
+/** Returns a string field in either JSON or HCL spelling ("Kind" or "kind"), or '' if it is missing or not a string. */
 export function wordOf(entry: EntryText, key: string): string {
   const spelt = [key, key.toLowerCase()].find((each) => Object.hasOwn(entry, each))
   const value = spelt === undefined ? undefined : entry[spelt]

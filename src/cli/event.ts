@@ -14,16 +14,16 @@ export const command: Command = {
   name: 'event',
   usage: '[PAYLOAD]',
   help: [
-    'Sends a small named message (name and payload together up to 512 bytes) to every agent of a datacenter. Agents that',
-    'the filters leave out ignore it. It arrives within moments, and may be lost: nobody says whether it came.',
+    'Sends a user event (name and payload together up to 512 bytes) to every agent of a datacenter. Agents that do not',
+    'match the filters ignore it. Delivery is fast but best effort: events can be lost and are not acknowledged.',
   ].join('\n'),
   args: [0, 1],
   flags: {
     ...API_FLAGS,
     name: { kind: 'string', value: 'name', help: 'Name of the event' },
-    node: { kind: 'string', value: 'regexp', help: 'Only nodes whose names match' },
-    service: { kind: 'string', value: 'regexp', help: 'Only agents with a service whose name matches' },
-    tag: { kind: 'string', value: 'regexp', help: 'With -service: only where a tag of it matches' },
+    node: { kind: 'string', value: 'regexp', help: 'Deliver only to nodes whose name matches' },
+    service: { kind: 'string', value: 'regexp', help: 'Deliver only to agents with a service whose name matches' },
+    tag: { kind: 'string', value: 'regexp', help: 'With -service: deliver only if one of the service’s tags matches' },
   },
   run(context) {
     const { flags, args, print } = context

@@ -1,26 +1,27 @@
 /**
- * Files that belong together: all of them are written or none, and what is there already is replaced only when asked.
+ * Writes a set of related files, either all or none. Existing files are overwritten only on request.
  */
 import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { codeOf, messageOf } from '#base'
 import { cliError } from './errors.ts'
 
-/** A file that is to be written, with its permission bits. */
+/** A file to write, with its permission bits. */
 export interface NewFile {
   readonly path: string
   readonly text: string
   readonly mode: number
 }
 
-/** `kept`: it was there, with the same text. */
+/** `kept`: the file already existed with the same content. */
 export type FileOutcome = 'saved' | 'kept' | 'replaced'
 
 /**
- * Writes the files, and makes the directories that they are in.
+ * Writes the files and creates their directories.
  *
- * @returns what was done with each, in their order
- * @throws FILE_EXISTS for the first that has another text, unless `replace`; FILE_UNREADABLE, FILE_UNWRITABLE
+ * @returns the outcome for each file, in order
+ * @throws FILE_EXISTS for the first file that exists with different content, unless `replace` is set; FILE_UNREADABLE,
+ *   FILE_UNWRITABLE
  */
 export function writeFileSet(files: readonly NewFile[], { replace }: { replace: boolean }): readonly FileOutcome[] {
   const outcomes = files.map(({ path, text }): FileOutcome => {
@@ -51,7 +52,7 @@ function presentText(path: string): string | undefined {
 
 function writeBeside({ text, mode }: NewFile, path: string): void {
   mkdirSync(dirname(path), { recursive: true })
-  // What an interrupted run has left may be readable for others.
+  // A temporary file left by an interrupted run may be readable by other users.
   rmSync(path, { force: true })
   writeFileSync(path, text, { mode, flag: 'wx' })
   chmodSync(path, mode)

@@ -1,5 +1,5 @@
 /**
- * `hanse force-leave`: makes a failed member count as left, or forgets it at once.
+ * `hanse force-leave`: marks a failed member as left, or removes it from the member list.
  */
 import { segment } from '#client'
 import { withAgent } from './agent-api.ts'
@@ -9,13 +9,13 @@ import type { Command } from './command.ts'
 export const command: Command = {
   name: 'force-leave',
   usage: 'NODE',
-  help: `Makes a failed member count as left, so that nobody tries to reach it any more. One that is in truth alive comes
-back by itself.`,
+  help: `Marks a failed member as left, so that other members stop trying to reconnect to it. If the member is actually alive, it
+rejoins automatically.`,
   args: [1, 1],
   flags: {
     ...CLIENT_FLAGS,
-    prune: { kind: 'bool', help: 'Forget it, instead of listing it as left' },
-    wan: { kind: 'bool', help: 'A server of the WAN pool: name.datacenter' },
+    prune: { kind: 'bool', help: 'Remove the member from the member list instead of marking it as left' },
+    wan: { kind: 'bool', help: 'Use the WAN pool, where NODE has the form name.datacenter' },
   },
   run(context) {
     const { flags, args } = context

@@ -1,21 +1,24 @@
 /**
- * Says beforehand that a server will not use a configured gossip key: it goes on with those in its data directory, and all that
- * anybody sees later is that others do not join.
+ * Warns in advance that a server will ignore the configured gossip key in favour of the keyring in its data directory.
+ * Otherwise the only symptom would be that other members cannot join.
  */
 import { messageOf } from '#base'
 
-/** Compares a configured key with those of a data directory. @returns a warning; undefined where the key will be used */
+/**
+ * Compares a configured key with the keyring in a data directory. @returns a warning, or undefined if the key will be
+ * used
+ */
 export async function unusedKeyWarning(
   dataDir: string | undefined,
   key: string | undefined,
 ): Promise<string | undefined> {
   if (!dataDir || !key) return undefined
-  // A part of the server, which other commands do not load.
+  // Imported lazily: this is server code that other commands do not need.
   const { hasOtherGossipKeys } = await import('#gossip')
   try {
     if (!(await hasOtherGossipKeys(dataDir, key))) return undefined
-    return `The gossip key in "encrypt" will not be used: the data directory "${dataDir}" has others. To change to it, while the server runs: hanse keyring -install KEY, then hanse keyring -use KEY`
+    return `The gossip key in "encrypt" will be ignored, because the data directory "${dataDir}" has a keyring with different keys. To switch to this key, run \`hanse keyring -install KEY\` and then \`hanse keyring -use KEY\` while the server is running`
   } catch (error) {
-    return `The gossip key in "encrypt" could not be compared with those in the data directory "${dataDir}": ${messageOf(error)}`
+    return `Failed to compare the gossip key in "encrypt" with the keyring in the data directory "${dataDir}": ${messageOf(error)}`
   }
 }

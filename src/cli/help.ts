@@ -1,14 +1,14 @@
 /**
- * Help texts: the overview of commands, and one command with its flags.
+ * Renders the help output: the command list, and the usage and flags of a single command.
  */
 import { columns } from './columns.ts'
 import type { Command } from './command.ts'
 import { COMMANDS } from './commands.ts'
 
 /**
- * Lists the commands, each with a line of what it does.
+ * Lists the commands with their summaries.
  *
- * @param group - first word of a group ("catalog"), or empty for all
+ * @param group - the first word of a command group, such as "catalog", or '' for all commands
  */
 export function overview(group: string): string {
   const names = Object.keys(COMMANDS).filter((name) => group === '' || name.startsWith(`${group} `))
@@ -28,6 +28,6 @@ export function commandHelp(command: Command): string {
     .map(([name, spec]) => [`  -${name}${spec.kind === 'bool' ? '' : `=<${spec.value ?? 'value'}>`}`, spec.help])
   const usage = `Usage: hanse ${command.name}${rows.length > 0 ? ' [options]' : ''}${command.usage ? ` ${command.usage}` : ''}`
   const exits = Object.entries(command.exits ?? {}).map(([status, says]) => `  ${status}: ${says}`)
-  const statuses = exits.length > 0 ? `\nExit status beside 0 and 1:\n${exits.join('\n')}\n` : ''
+  const statuses = exits.length > 0 ? `\nExit statuses:\n${exits.join('\n')}\n` : ''
   return `${usage}\n\n${about(command)}\n${rows.length > 0 ? `\nOptions:\n${columns(rows, 4)}\n` : ''}${statuses}`
 }

@@ -1,5 +1,5 @@
 /**
- * `hanse info`: the facts that an agent tells of itself, in blocks.
+ * `hanse info`: prints an agent's runtime statistics, grouped by section.
  */
 import { AGENT_SELF } from '#client'
 import { withAgent } from './agent-api.ts'

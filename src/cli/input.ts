@@ -1,5 +1,5 @@
 /**
- * Values that users type, keep in a file or pipe in: `text`, `@file`, `-` for standard input.
+ * Reads a value given on the command line: literal `text`, `@file`, or `-` for standard input.
  */
 import { readFileSync, statSync } from 'node:fs'
 import { addAbortSignal } from 'node:stream'
@@ -8,7 +8,7 @@ import { textOf } from '#codec'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 
-/** Far above what the server takes for one value; an export of everything may be large. */
+/** Far above the server's limit for a single value, because a full export can be large. */
 export const MAX_INPUT_BYTES = 256 * 1024 * 1024
 
 async function readStdin({ stdin, signal }: Pick<CommandContext, 'stdin' | 'signal'>): Promise<Buffer> {
@@ -36,13 +36,13 @@ function readFile(path: string): Buffer {
   }
 }
 
-/** The text that a word stands for. @throws FILE_UNREADABLE, INPUT_TOO_LARGE, TEXT_ENCODING */
+/** Reads an argument's value as text. @throws FILE_UNREADABLE, INPUT_TOO_LARGE, TEXT_ENCODING */
 export async function readText(word: string, context: Pick<CommandContext, 'stdin' | 'signal'>): Promise<string> {
   const name = word === '-' ? 'standard input' : word.startsWith('@') ? word.slice(1) : 'the argument'
   return textOf(await readInput(word, context), name)
 }
 
-/** The bytes that a word stands for. @throws FILE_UNREADABLE, INPUT_TOO_LARGE */
+/** Reads an argument's value as bytes. @throws FILE_UNREADABLE, INPUT_TOO_LARGE */
 export async function readInput(word: string, context: Pick<CommandContext, 'stdin' | 'signal'>): Promise<Buffer> {
   if (word === '-') return readStdin(context)
   return word.startsWith('@') ? readFile(word.slice(1)) : Buffer.from(word)

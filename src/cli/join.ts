@@ -1,5 +1,5 @@
 /**
- * `hanse join`: tells the agent to join the pools that other agents are in.
+ * `hanse join`: makes the agent join the gossip pool of other agents.
  */
 import { messageOf } from '#base'
 import { segment } from '#client'
@@ -10,7 +10,7 @@ import type { Command } from './command.ts'
 export const command: Command = {
   name: 'join',
   usage: 'ADDRESS...',
-  help: 'Tells the agent to join the pool that the agents at these addresses are in. One that answers is enough.',
+  help: 'Makes the agent join the gossip pool of the agents at the given addresses. Succeeds if at least one of them responds.',
   args: [1, Number.POSITIVE_INFINITY],
   flags: { ...CLIENT_FLAGS, wan: { kind: 'bool', help: 'Join the WAN pool' } },
   run(context) {

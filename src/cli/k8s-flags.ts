@@ -1,5 +1,5 @@
 /**
- * Flags that the `k8s` commands have in common, and how they show what they found.
+ * Flags and output formatting shared by the `hanse k8s` commands.
  */
 import { fileURLToPath } from 'node:url'
 import { systemClock } from '#base'
@@ -7,16 +7,16 @@ import type { ClusterTools, Finding } from '#kubernetes'
 import type { CommandContext, FlagSpecs } from './command.ts'
 import { lengthOf } from './lengths.ts'
 
-/** The chart that came with this program: below the checkout, or below the release. */
+/** Path of the bundled Helm chart, in either the source checkout or the release. */
 export const CHART = fileURLToPath(new URL('../../charts/hanse', import.meta.url))
 
 export const CLUSTER_FLAGS: FlagSpecs = {
-  context: { kind: 'string', value: 'name', help: 'Context of the kubeconfig, default the current one' },
-  namespace: { kind: 'string', value: 'name', help: 'Namespace of the release, default consul' },
-  release: { kind: 'string', value: 'name', help: 'Name of the release, default consul' },
+  context: { kind: 'string', value: 'name', help: 'kubeconfig context (default: the current context)' },
+  namespace: { kind: 'string', value: 'name', help: 'Namespace of the Helm release (default: consul)' },
+  release: { kind: 'string', value: 'name', help: 'Name of the Helm release (default: consul)' },
 }
 
-/** Makes the tools for the cluster that the flags name. */
+/** Creates the kubectl and Helm wrappers for the cluster that the flags select. */
 export async function clusterTools(
   { flags, signal }: CommandContext,
   context: string | undefined = flags.string('context'),
@@ -27,7 +27,7 @@ export async function clusterTools(
 
 const LEVELS: Readonly<Record<Finding['level'], string>> = { ok: 'ok     ', warning: 'WARNING', problem: 'PROBLEM' }
 
-/** Prints what was found, what is wrong last. @returns the exit status */
+/** Prints the findings, with warnings and problems last. @returns the exit status */
 export function report(
   findings: readonly Finding[],
   print: (line: string) => void,

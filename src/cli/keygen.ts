@@ -1,15 +1,15 @@
 /**
- * `hanse keygen`: a new key for gossip encryption, as the setting "encrypt" and the keyring take it.
+ * `hanse keygen`: generates a gossip encryption key for the "encrypt" setting or the keyring.
  */
 import { systemRandom } from '#base'
 import type { Command } from './command.ts'
 
-/** The longest key that gossip takes: AES-256. */
+/** The longest key that gossip supports (AES-256). */
 const KEY_BYTES = 32
 
 export const command: Command = {
   name: 'keygen',
-  help: 'Prints a new random key of 32 bytes in base64. All datacenters of a federation need the same.',
+  help: 'Prints a random 32-byte key in base64. All datacenters of a federation must use the same key.',
   flags: {},
   async run({ print }) {
     print(systemRandom.bytes(KEY_BYTES).toString('base64'))

@@ -1,5 +1,5 @@
 /**
- * `hanse keyring`: the gossip keys of the WAN pool and of every datacenter's LAN pool.
+ * `hanse keyring`: manages the gossip keys of the WAN pool and of every datacenter's LAN pool.
  */
 import { KEYRING } from '#client'
 import type { KeyringResponse } from '#codec'
@@ -10,7 +10,7 @@ import { cliError } from './errors.ts'
 
 const MAX_RELAY_FACTOR = 5
 const LISTS = ['list', 'list-primary'] as const
-/** What changes keys: the method of the request, what is said before, and the frame of its error. */
+/** For each keyring change: the HTTP method, the progress message and the error prefix. */
 const CHANGES = {
   install: { method: 'POST', say: 'Installing new gossip encryption key...', doing: 'Error installing key' },
   use: { method: 'PUT', say: 'Changing primary gossip encryption key...', doing: 'Error changing primary key' },
@@ -19,7 +19,7 @@ const CHANGES = {
 const CHANGE_NAMES = ['install', 'use', 'remove'] as const
 type Action = (typeof LISTS)[number] | (typeof CHANGE_NAMES)[number]
 
-/** The one thing to do. @throws ARGUMENTS when none or several are asked for */
+/** Returns the selected action. @throws ARGUMENTS unless exactly one is selected */
 function actionOf(flags: Flags): Action {
   const asked = [
     ...LISTS.filter((name) => flags.bool(name)),
@@ -27,9 +27,9 @@ function actionOf(flags: Flags): Action {
   ]
   const [action] = asked
   if (action !== undefined && asked.length === 1) return action
-  const found = asked.length === 0 ? 'none is given' : asked.map((name) => `-${name}`).join(' and ')
+  const found = asked.length === 0 ? 'none' : asked.map((name) => `-${name}`).join(' and ')
   throw cliError('ARGUMENTS', {
-    message: `Run "keyring": one of -list, -list-primary, -install, -use, -remove is needed: ${found}`,
+    message: `Specify exactly one of -list, -list-primary, -install, -use or -remove (got ${found})`,
   })
 }
 
@@ -52,7 +52,7 @@ async function show(agent: AgentApi, context: CommandContext, primary: boolean):
   const pools = await agent.get('Error listing keys', KEYRING, query)
   for (const pool of pools) {
     const keys = Object.entries((primary ? pool.PrimaryKeys : pool.Keys) ?? {})
-    // A pool of which some members answered has both keys and an error.
+    // If only some members responded, a pool has both keys and an error.
     if (keys.length === 0 && pool.Error !== '') continue
     const lines = keys
       .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -80,28 +80,30 @@ async function change(agent: AgentApi, context: CommandContext, name: keyof type
 
 export const command: Command = {
   name: 'keyring',
-  help: `Exactly one of -list, -list-primary, -install, -use, -remove. A key is changed in all datacenters or the command
-fails. A list shows the datacenters that can be reached; for each that cannot it says why, and ends with status 1.
-To rotate a key: -install the new one, -use it, -remove the old one.`,
+  help: `Specify exactly one of -list, -list-primary, -install, -use or -remove. A change fails unless it succeeds in all datacenters.
+A listing shows the reachable datacenters; if any is unreachable, it reports the reason and exits with status 1.
+To rotate a key, -install the new key, -use it, and then -remove the old key.`,
   flags: {
     ...CLIENT_FLAGS,
-    list: { kind: 'bool', help: 'Show all keys, and how many members have each' },
-    'list-primary': { kind: 'bool', help: 'Show the keys that are encrypted with' },
-    install: { kind: 'string', value: 'key', help: 'Give a new key to all members' },
-    use: { kind: 'string', value: 'key', help: 'Encrypt with this key, which must be installed' },
-    remove: { kind: 'string', value: 'key', help: 'Take a key away, which must not be in use' },
+    list: { kind: 'bool', help: 'List all keys, and how many members have each key' },
+    'list-primary': { kind: 'bool', help: 'List the primary keys, which members use for encryption' },
+    install: { kind: 'string', value: 'key', help: 'Install a new key on all members' },
+    use: { kind: 'string', value: 'key', help: 'Make this key the primary key; it must already be installed' },
+    remove: { kind: 'string', value: 'key', help: 'Remove a key; it must not be the primary key' },
     'relay-factor': {
       kind: 'number',
       value: '0-5',
-      help: 'Members that answers are relayed through as well, default 0',
+      help: 'Number of additional members that relay each response (default: 0)',
     },
-    'local-only': { kind: 'bool', help: 'With -list: only what the agent itself knows of its LAN pool' },
+    'local-only': { kind: 'bool', help: 'With -list: show only the agent’s own view of its LAN pool' },
   },
   run(context) {
     const action = actionOf(context.flags)
     relayFactor(context.flags)
     if (context.flags.bool('local-only') && action !== 'list' && action !== 'list-primary') {
-      throw cliError('ARGUMENTS', { message: `Run "keyring": -local-only goes with -list: -${action} is given` })
+      throw cliError('ARGUMENTS', {
+        message: `-local-only can be used only with -list or -list-primary, not with -${action}`,
+      })
     }
     return withAgent(context, (agent) => {
       if (action === 'list' || action === 'list-primary') return show(agent, context, action === 'list-primary')

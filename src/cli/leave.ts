@@ -7,7 +7,7 @@ import type { Command } from './command.ts'
 
 export const command: Command = {
   name: 'leave',
-  help: 'Makes the agent say goodbye to its pools, so that nobody takes it for failed, and stop.',
+  help: 'Makes the agent leave its gossip pools gracefully and shut down, so that other members do not mark it as failed.',
   flags: CLIENT_FLAGS,
   run(context) {
     return withAgent(context, async (agent) => {

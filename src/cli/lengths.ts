@@ -1,15 +1,15 @@
 /**
- * Lengths of time as people say them: "4 minutes", "12.5 s".
+ * Formats durations for human readers, such as "4 minutes" or "12.5 s".
  */
 
-/** The units from the longest down; a length is told in the longest unit of which there are two. */
+/** Units from largest to smallest. A duration uses the largest unit that fits at least twice. */
 const UNITS = [
   [86_400, 'days'],
   [3_600, 'hours'],
   [60, 'minutes'],
 ] as const
 
-/** Writes a number of seconds, with one digit after the point. */
+/** Formats seconds with at most one decimal place. */
 export const seconds = (value: number): string => `${Math.round(value * 10) / 10} s`
 
 export function lengthOf(wholeSeconds: number): string {

@@ -1,7 +1,8 @@
 /**
- * The file that an agent logs to: begun anew when it is too large or too old, under its own name each time.
+ * The agent's log file, with rotation by size and age. The active file always has the configured name.
  *
- * What was written before is beside it, with the time of the change in its name: `agent-2026-01-31T08-15-00.000Z.log`.
+ * Rotated files are in the same directory and have the rotation time in their name:
+ * `agent-2026-01-31T08-15-00.000Z.log`.
  */
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join, parse } from 'node:path'
@@ -11,18 +12,18 @@ import { LossyLines, writeWhole } from './log-output.ts'
 
 const OWNER_ONLY = 0o600
 
-/** Lines go to the disk at once, so that the last one before a crash is there. */
+/** A rotating log file. Writes are synchronous, so that the last line before a crash is not lost. */
 export class LogFile {
   readonly #path: string
   readonly #rotation: LogRotation
   readonly #clock: Clock
   #file: number
-  /** In the file, or written since it could not be begun anew. */
+  /** Size of the file, or the bytes written since the last failed rotation. */
   #bytes: number
   #sinceMs: number
   readonly #lines = new LossyLines((text) => writeWhole(this.#file, text))
 
-  /** @throws what the file system says of the path */
+  /** @throws the file system error if the file cannot be opened */
   constructor(path: string, rotation: LogRotation, clock: Clock) {
     this.#path = path
     this.#rotation = rotation
@@ -32,7 +33,7 @@ export class LogFile {
     this.#sinceMs = clock.nowMs()
   }
 
-  /** Never throws: a disk that is full is no reason to end what is logged. */
+  /** Never throws: a full disk must not stop the agent. */
   write(line: string): void {
     const bytes = Buffer.byteLength(line) + 1
     if (this.#isOver(bytes)) this.#beginAnew()
@@ -50,12 +51,12 @@ export class LogFile {
     return (bytes > 0 && this.#bytes + more > bytes) || (afterMs > 0 && this.#clock.nowMs() - this.#sinceMs >= afterMs)
   }
 
-  /** What cannot be renamed is written on: a log that goes on matters more than its size. */
+  /** If the rename fails, logging continues in the same file: keeping the log matters more than its size. */
   #beginAnew(): void {
     const { dir, name, ext } = parse(this.#path)
     const stamp = new Date(this.#clock.wallMs()).toISOString().replaceAll(':', '-')
     const older = join(dir, `${name}-${stamp}${ext}`)
-    // Two changes in one millisecond would have one name.
+    // Two rotations within one millisecond would produce the same name.
     if (existsSync(older)) return
     this.#bytes = 0
     try {
@@ -65,11 +66,11 @@ export class LogFile {
       this.#file = file
       for (const old of this.#tooMany()) rmSync(old, { force: true })
     } catch {
-      // The next attempt is after as many bytes, or as much time, again.
+      // Retry after another full size or age interval.
     }
   }
 
-  /** The oldest of the older files, above the number that stays. */
+  /** Returns the oldest rotated files beyond the retention limit. */
   #tooMany(): readonly string[] {
     const { maxFiles } = this.#rotation
     if (maxFiles === 0) return []
@@ -84,7 +85,7 @@ export class LogFile {
   }
 }
 
-/** Somebody else may have taken the file away, to keep or to delete it. */
+/** An external tool may have moved or deleted the file. */
 function renameUnlessGone(from: string, to: string): void {
   try {
     renameSync(from, to)

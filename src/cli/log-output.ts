@@ -1,35 +1,34 @@
 /**
- * Where a program that runs for long writes its log: a disk may be full, and whoever reads the output may have gone. Lines
- * are lost then, and nothing else.
+ * Log output for long-running commands. If the disk is full or the reader has closed the pipe, lines are dropped and
+ * the process keeps running.
  */
 import { fstatSync, writeSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { isatty } from 'node:tty'
 import { codeOf, messageOf } from '#base'
 
-/** Writes all of a text to a file. @throws what the file system says */
+/** Writes the entire text to a file descriptor. @throws the file system error */
 export function writeWhole(file: number, text: string): void {
   const bytes = Buffer.from(text)
-  // A disk that is nearly full takes a part.
+  // A nearly full disk may accept only part of the bytes.
   for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at)
 }
 
-/** Writes lines that may get lost, counts those, and says how many they were as soon as one can be written again. */
+/** Writes lines, counts those that fail, and reports the count as soon as a write succeeds again. */
 export class LossyLines {
   readonly #write: (text: string) => void
   #lost = 0
   #reason = ''
 
-  /** @param write - throws where the text, or a part of it, is lost */
+  /** @param write - throws if the text was not written completely */
   constructor(write: (text: string) => void) {
     this.#write = write
   }
 
   /** Never throws. @returns whether the line is written */
   write(line: string): boolean {
-    // The line before may be there in part.
-    const said =
-      this.#lost === 0 ? '' : `\n==> Lines of the log that could not be written: ${this.#lost} (${this.#reason})\n`
+    // Start with a newline, because the previous line may have been written partially.
+    const said = this.#lost === 0 ? '' : `\n==> Log lines that could not be written: ${this.#lost} (${this.#reason})\n`
     try {
       this.#write(`${said}${line}\n`)
       this.#lost = 0
@@ -42,10 +41,10 @@ export class LossyLines {
   }
 }
 
-/** Returns what writes the lines of a log to standard output. It never throws. */
+/** Returns a function that writes log lines to standard output and never throws. */
 export function logOutput(stdout: Writable): (line: string) => void {
   const file = fileOf(stdout)
-  // The runtime's stream for a file is closed for good by the first error.
+  // Bypass Node's file stream, which closes permanently on the first error.
   if (file !== undefined) {
     const lines = new LossyLines((text) => writeWhole(file, text))
     return (line) => void lines.write(line)
@@ -55,7 +54,7 @@ export function logOutput(stdout: Writable): (line: string) => void {
   }
 }
 
-/** The number of a file or device behind a stream; none of a pipe, a socket or a terminal. */
+/** Returns the stream's file descriptor if it is a file or device, and undefined for a pipe, socket or terminal. */
 function fileOf(stream: Writable): number | undefined {
   if (!('fd' in stream) || typeof stream.fd !== 'number' || isatty(stream.fd)) return undefined
   const stat = fstatSync(stream.fd)

@@ -1,5 +1,5 @@
 /**
- * `hanse login`: exchanges what an identity provider gave for a token, which is written to a file.
+ * `hanse login`: exchanges a bearer token from an identity provider for an ACL token, and writes that to a file.
  */
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { messageOf } from '#base'
@@ -18,10 +18,10 @@ function required(flags: Flags, name: string): string {
   return value
 }
 
-/** Writes the file whole or not at all. @throws FILE_UNWRITABLE */
+/** Writes the file atomically. @throws FILE_UNWRITABLE */
 function writeSecret(path: string, secret: string): void {
   try {
-    // What is there already may be readable for others, or lead elsewhere.
+    // An existing file may be readable by other users, or may be a symlink.
     rmSync(`${path}.new`, { force: true })
     writeFileSync(`${path}.new`, secret, { mode: SECRET_FILE_MODE, flag: 'wx' })
     renameSync(`${path}.new`, path)
@@ -35,12 +35,20 @@ export const command: Command = {
   flags: {
     ...API_FLAGS,
     method: { kind: 'string', value: 'name', help: 'Auth method (required)' },
-    'bearer-token-file': { kind: 'string', value: 'file', help: 'What the identity provider gave (required)' },
-    'token-sink-file': { kind: 'string', value: 'file', help: 'Where the token is written, mode 0600 (required)' },
+    'bearer-token-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'File containing the bearer token from the identity provider (required)',
+    },
+    'token-sink-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'File to write the ACL token to, with mode 0600 (required)',
+    },
     meta: {
       kind: 'list',
       value: 'key=value',
-      help: 'Shown in the description of the token; may be given several times',
+      help: 'Metadata to include in the token’s description; repeatable',
     },
   },
   async run(context) {

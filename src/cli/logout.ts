@@ -1,5 +1,5 @@
 /**
- * `hanse logout`: ends the token that the command is run with.
+ * `hanse logout`: deletes the token that the command authenticates with.
  */
 import { withAgent } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
@@ -7,7 +7,7 @@ import type { Command } from './command.ts'
 
 export const command: Command = {
   name: 'logout',
-  help: 'The token is the one of -token, -token-file or the environment.',
+  help: 'Deletes a token that was created by `hanse login`. The token comes from -token, -token-file or the environment.',
   flags: API_FLAGS,
   run: (context) =>
     withAgent(context, async (agent) => {

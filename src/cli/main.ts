@@ -1,6 +1,6 @@
 /**
- * Where the process begins. A reload may be asked for while the program is still loaded, which takes a while on a busy machine:
- * the signal is taken before that, because it would end the process.
+ * Process entry point. It installs a SIGHUP handler before loading the rest of the program: loading can be slow on a
+ * busy host, and an early reload signal would otherwise terminate the process.
  */
 import { enableCompileCache } from 'node:module'
 

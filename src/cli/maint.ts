@@ -1,5 +1,5 @@
 /**
- * `hanse maint`: takes the node or one of its services out of discovery, and shows what is out of it.
+ * `hanse maint`: shows or sets maintenance mode, which removes the node or a service from service discovery.
  */
 
 import { mapOf, segment } from '#client'
@@ -25,7 +25,7 @@ async function show(agent: AgentApi, context: CommandContext): Promise<number> {
   return 0
 }
 
-/** @throws ARGUMENTS for flags that exclude or need each other */
+/** @throws ARGUMENTS if flags conflict or a required flag is missing */
 function checkFlags(flags: Flags): void {
   const refuse = (message: string) => cliError('ARGUMENTS', { message })
   const [enable, disable] = [flags.bool('enable'), flags.bool('disable')]
@@ -52,13 +52,13 @@ async function change(agent: AgentApi, { flags, print }: CommandContext): Promis
 
 export const command: Command = {
   name: 'maint',
-  help: `In maintenance, a node or service is not found by DNS and health queries. Without flags: shows what is in it.`,
+  help: `Sets maintenance mode, which excludes a node or service from DNS and health query results. Without flags, lists what is in maintenance.`,
   flags: {
     ...CLIENT_FLAGS,
-    enable: { kind: 'bool', help: 'Begin maintenance' },
-    disable: { kind: 'bool', help: 'End maintenance' },
-    reason: { kind: 'string', value: 'text', help: 'Why, for people to read; with -enable' },
-    service: { kind: 'string', value: 'id', help: 'Of a service of this agent instead of the whole node' },
+    enable: { kind: 'bool', help: 'Enable maintenance mode' },
+    disable: { kind: 'bool', help: 'Disable maintenance mode' },
+    reason: { kind: 'string', value: 'text', help: 'With -enable: a human-readable reason' },
+    service: { kind: 'string', value: 'id', help: 'Apply to this service of the agent instead of the whole node' },
   },
   run(context) {
     const { flags } = context

@@ -1,5 +1,5 @@
 /**
- * `hanse members`: the members of the LAN or WAN pool, as a table.
+ * `hanse members`: prints a table of the members of the LAN or WAN gossip pool.
  */
 import { formatHostPort } from '#base'
 import { MEMBERS, type Member } from '#client'
@@ -11,10 +11,10 @@ import { cliError } from './errors.ts'
 
 const STATUS_NONE_MATCHES = 2
 const STATUS_NAMES = ['none', 'alive', 'leaving', 'left', 'failed']
-/** Asks for the members of all network segments. */
+/** Segment name that selects all network segments. */
 const ALL_SEGMENTS = '_all'
 
-/** A member as it is shown: what tags leave open is filled in. */
+/** A member's table row, with defaults for missing tags. */
 interface Row {
   readonly name: string
   readonly address: string
@@ -73,7 +73,7 @@ function detailed(rows: readonly Row[]): string {
   return columns([['Node', 'Address', 'Status', 'Tags'], ...cells])
 }
 
-/** @throws FLAG_VALUE when it is no regular expression */
+/** @throws FLAG_VALUE if the value is not a valid regular expression */
 function statusPattern(flags: Flags): RegExp {
   const text = flags.string('status') ?? ''
   try {
@@ -85,15 +85,19 @@ function statusPattern(flags: Flags): RegExp {
 
 export const command: Command = {
   name: 'members',
-  help: `Lists the members of the LAN pool, or with -wan the servers of all datacenters: servers first, then by name.`,
+  help: `Lists the members of the LAN gossip pool or, with -wan, the servers of all datacenters. Servers come first, then members are sorted by name.`,
   exits: { [STATUS_NONE_MATCHES]: 'no member matches' },
   flags: {
     ...CLIENT_FLAGS,
-    wan: { kind: 'bool', help: 'Servers of all datacenters: the WAN pool' },
+    wan: { kind: 'bool', help: 'List the WAN pool, which contains the servers of all datacenters' },
     detailed: { kind: 'bool', help: 'Show all tags' },
-    status: { kind: 'string', value: 'regexp', help: 'Only members with such a status: alive, leaving, left, failed' },
-    segment: { kind: 'string', value: 'name', help: 'Only members of a network segment' },
-    filter: { kind: 'string', value: 'expression', help: 'Only members for which it is true: Tags.dc == "dc1"' },
+    status: {
+      kind: 'string',
+      value: 'regexp',
+      help: 'List only members whose status matches: alive, leaving, left, failed',
+    },
+    segment: { kind: 'string', value: 'name', help: 'List only members of this network segment' },
+    filter: { kind: 'string', value: 'expression', help: 'Filter expression, for example Tags.dc == "dc1"' },
   },
   run(context) {
     const { flags, print } = context

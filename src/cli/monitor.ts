@@ -1,5 +1,5 @@
 /**
- * `hanse monitor`: the log of a running agent as it is written, until Ctrl-C.
+ * `hanse monitor`: streams the log of a running agent until Ctrl-C.
  */
 import { LOG_LEVELS, parseLogLevel } from '#base'
 import { withAgent } from './agent-api.ts'
@@ -10,11 +10,11 @@ import { writePart } from './output.ts'
 
 export const command: Command = {
   name: 'monitor',
-  help: 'Shows what the agent logs from now on, also below its own log level, until Ctrl-C.',
+  help: 'Streams the agent’s log until you press Ctrl-C. The log level can be more verbose than the agent’s own.',
   flags: {
     ...CLIENT_FLAGS,
-    'log-level': { kind: 'string', value: 'level', help: `${LOG_LEVELS.join(', ')}; default info` },
-    'log-json': { kind: 'bool', help: 'One JSON object per line' },
+    'log-level': { kind: 'string', value: 'level', help: `${LOG_LEVELS.join(', ')} (default: info)` },
+    'log-json': { kind: 'bool', help: 'Print one JSON object per line' },
   },
   run(context) {
     const { flags, stdout, warn, signal } = context
@@ -24,7 +24,7 @@ export const command: Command = {
     return withAgent(context, async (agent) => {
       const query = { loglevel, logjson: flags.bool('log-json') }
       for await (const chunk of agent.stream('Error starting monitor', '/v1/agent/monitor', query)) {
-        // Waits for a terminal that is slower than the log, so that lines do not pile up in memory.
+        // Apply backpressure from a slow terminal, so that lines do not accumulate in memory.
         await writePart(stdout, chunk, signal)
       }
       if (signal.aborted) return 0

@@ -1,17 +1,17 @@
 /**
- * Output that may be endless, or larger than memory: written as fast as its reader takes it, and no longer than there is one.
+ * Writes unbounded or very large output with backpressure, and stops when the reader closes the stream.
  */
 import { once } from 'node:events'
 import type { Writable } from 'node:stream'
 
-/** The reader has closed the output, or the disk is full; `runProcess()` tells them apart. */
+/** The reader closed the output or the disk is full. `runProcess()` distinguishes the two. */
 export class OutputClosed extends Error {
   constructor() {
     super('the output is closed')
   }
 }
 
-/** Writes a part, and waits until the next one may follow. @throws OutputClosed; the reason of the signal */
+/** Writes a chunk and waits for the stream to drain. @throws OutputClosed; the signal's reason */
 export async function writePart(output: Writable, part: string | Uint8Array, signal: AbortSignal): Promise<void> {
   if (output.destroyed) throw new OutputClosed()
   if (output.write(part)) return

@@ -1,24 +1,27 @@
 /**
- * Changes of a record that is there: read where it is written, because a copy may lag behind, and written over that version
- * only. So no change gives back what somebody else has taken away meanwhile.
+ * Read-modify-write with check-and-set. A record is read in the datacenter that accepts its writes, because a replica
+ * may lag. An update therefore never restores something that another client removed concurrently.
  */
 import { HanseError } from '#base'
 import { AGENT_SELF, clientError, type Query } from '#client'
 import { ACLReplicationStatus } from '#codec'
 import type { AgentApi } from './agent-api.ts'
 
-/** The answer to a write over a version that is not there any more. Servers that do not know `?cas=` never give it. */
+/** HTTP status of a failed check-and-set. Servers that do not support `?cas=` never return it. */
 const CHANGED = 409
 const MAX_TRIES = 5
 const REPLICATION = { path: '/v1/acl/replication', kind: ACLReplicationStatus } as const
 
-/** Reads what is there now: the `-stale` of the command is for what it shows. */
+/** Query for a non-stale read. The command's `-stale` flag applies only to data that is displayed. */
 export const NOW: Query = { stale: false }
 
-/** Reads what the primary has now. Policies, roles, global tokens and intentions are written there, whoever is asked. */
+/**
+ * Returns the query for a non-stale read from the primary, where all policies, roles, global tokens and intentions are
+ * written.
+ */
 export async function inPrimary(agent: AgentApi): Promise<Query> {
   const doing = 'Error finding the primary datacenter'
-  // The first needs a right to see agents, the second needs none and knows it in secondaries with access control.
+  // The first request needs agent:read. The second needs no permission, and works in secondaries with ACLs enabled.
   const ways = [
     async () => (await agent.get(doing, AGENT_SELF, NOW)).Config.PrimaryDatacenter,
     async () => (await agent.get(doing, REPLICATION, NOW)).SourceDatacenter,
@@ -31,9 +34,9 @@ export async function inPrimary(agent: AgentApi): Promise<Query> {
 }
 
 /**
- * Runs a change, and again where somebody else was quicker.
+ * Runs a read-modify-write and retries it on a check-and-set conflict.
  *
- * @param change - reads the record, and writes it with `cas: ModifyIndex`
+ * @param change - reads the record and writes it with `cas: ModifyIndex`
  */
 export async function overwrite<T>(change: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {

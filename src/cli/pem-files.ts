@@ -1,5 +1,5 @@
 /**
- * Files of certificates and keys: never overwritten, keys for their owner only.
+ * Writes certificate and key files. Existing files are never overwritten, and keys are readable only by their owner.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { codeOf, messageOf } from '#base'
@@ -24,12 +24,12 @@ function writeNew(path: string, text: string, mode: number): void {
   }
 }
 
-/** Refuses before a key is made for nothing. @throws FILE_EXISTS */
+/** Fails early, before a key is generated, if either file exists. @throws FILE_EXISTS */
 export function refuseExisting({ cert, key }: PemPaths): void {
   for (const path of [cert, key]) if (existsSync(path)) throw cliError('FILE_EXISTS', { path })
 }
 
-/** Writes both or none. @throws FILE_EXISTS, FILE_UNWRITABLE */
+/** Writes both files or neither. @throws FILE_EXISTS, FILE_UNWRITABLE */
 export function writePair(paths: PemPaths, pair: PemPair): void {
   writeNew(paths.cert, pair.certPem, CERTIFICATE_MODE)
   try {

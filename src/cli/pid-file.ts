@@ -1,17 +1,17 @@
 /**
- * The file that tells whoever stops a server which process it is. A start that fails leaves it as it was: it may be that of the
- * server that runs already.
+ * The server's PID file. A failed start restores the previous content, which may belong to a server that is still
+ * running.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 
 export interface PidFile {
-  /** The server has ended. */
+  /** Removes the file after the server has stopped. */
   remove(): void
-  /** The server never ran: what stood there before stands there again. */
+  /** Restores the previous content after a failed start. */
   takeBack(): void
 }
 
-/** Writes our process ID to a file. @throws what the file system says */
+/** Writes this process's ID to a file. @throws the file system error */
 export function writePidFile(path: string): PidFile {
   const read = () => (existsSync(path) ? readFileSync(path, 'utf8') : undefined)
   const write = (text: string) => writeFileSync(path, text, { mode: 0o644 })

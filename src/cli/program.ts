@@ -1,7 +1,7 @@
 /**
- * The program: finds the command, reads its flags, runs it, turns what it throws into a message and an exit status.
+ * CLI dispatcher: finds the command, parses its flags, runs it, and converts errors into a message and an exit status.
  *
- * Commands are loaded when they are called, so that `hanse members` does not pay for the server.
+ * Commands are imported lazily, so that `hanse members` does not load the server code.
  */
 import type { Writable } from 'node:stream'
 import { codeOf, HanseError, messageOf, visibleText } from '#base'
@@ -12,12 +12,12 @@ import { commandHelp, overview } from './help.ts'
 import { OutputClosed } from './output.ts'
 import { interruptible, isInterruption } from './signals.ts'
 
-/** Exit statuses that no command chooses: a word that is no command, as shells say it; and a signal. */
+/** Exit statuses for an unknown command and for an interrupt, following shell conventions. */
 const STATUS_UNKNOWN = 127
 const STATUS_INTERRUPTED = 130
 const LONGEST_TIMER_MS = 2 ** 31 - 1
 
-/** The command of the longest name that the words begin with. */
+/** Finds the command with the longest name that is a prefix of the command line. */
 function find(words: readonly string[]): { name: string; rest: readonly string[] } | undefined {
   for (let length = Math.min(3, words.length); length > 0; length--) {
     const name = words.slice(0, length).join(' ')
@@ -28,7 +28,7 @@ function find(words: readonly string[]): { name: string; rest: readonly string[]
 
 const isService = (words: readonly string[]): boolean => COMMANDS[find(words)?.name ?? '']?.isService === true
 
-/** Writes lines: to a file as they are, to a terminal without what it would obey. */
+/** Returns a line writer. Control characters are escaped if the stream is a terminal. */
 function linesTo(stream: Writable): (line: string) => void {
   const isTerminal = 'isTTY' in stream && stream.isTTY === true
   return (line) => stream.write(`${isTerminal ? visibleText(line) : line}\n`)
@@ -68,7 +68,7 @@ async function dispatch(words: readonly string[], io: CommandIo): Promise<number
 
 const isHelp = (word: string): boolean => /^--?h(elp)?$/.test(word)
 
-/** Prints the help of a command, of a group, or of all there is. @throws COMMAND_UNKNOWN */
+/** Prints the help for a command, a command group or all commands. @throws COMMAND_UNKNOWN */
 async function help(words: readonly string[], print: (line: string) => void): Promise<number> {
   const asked = words.filter((word) => !word.startsWith('-'))
   const found = find(asked)
@@ -78,7 +78,10 @@ async function help(words: readonly string[], print: (line: string) => void): Pr
   return 0
 }
 
-/** Words that only begin commands, such as `acl token`, show those commands. @throws COMMAND_UNKNOWN */
+/**
+ * Handles a command line that names no command. For a group such as `acl token`, lists its commands. @throws
+ * COMMAND_UNKNOWN
+ */
 function withoutCommand(words: readonly string[], print: (line: string) => void): number {
   const names = Object.keys(COMMANDS)
   const below = (length: number) => [...words.slice(0, length), ''].join(' ')
@@ -108,9 +111,9 @@ export async function run(words: readonly string[], io: CommandIo): Promise<numb
   try {
     return await dispatch(words, io)
   } catch (error) {
-    // A reader that has seen enough (`hanse monitor | head -1`) is no failure.
+    // A reader that closes the pipe early (`hanse monitor | head -1`) is not a failure.
     if (error instanceof OutputClosed) return 0
-    // Whoever stops a service learns what went wrong on its way out; other commands may fail in any way when they are stopped.
+    // Daemons report errors that occur during shutdown. For other commands, any error after an interrupt is expected.
     if (io.signal.aborted && (!isService(words) || isInterruption(error, io.signal))) return STATUS_INTERRUPTED
     const warn = linesTo(io.stderr)
     warn(messageOf(error))
@@ -121,29 +124,33 @@ export async function run(words: readonly string[], io: CommandIo): Promise<numb
 }
 
 /**
- * Runs the command line of this process, and ends the process with its exit status.
+ * Runs this process's command line and exits with its status.
  *
- * @param options.isHungUp - whether a hangup has come before there was anybody to take it
+ * @param options.isHungUp - whether SIGHUP arrived before the signal handlers were installed
  */
 export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): Promise<void> {
   const { env, stdin, stdout, stderr } = process
   const words = process.argv.slice(2)
   const signal = interruptible({ isService: isService(words), isHungUp })
-  /** Why output was lost that somebody would have read. The command goes on: what it changes is not left half done. */
+  /**
+   * The first write error on standard output, other than EPIPE. The command continues, so that its changes are not left
+   * half done.
+   */
   let lost = ''
   stdout.on('error', (error) => {
     if (codeOf(error) !== 'EPIPE') lost ||= messageOf(error)
   })
   stderr.on('error', () => {
-    // There is nobody left to tell.
+    // There is no stream left to report this on.
   })
-  // The clock's timers keep no process alive: a command that only waits, for an agent to come back, would end with them.
+  // The clock's timers are unref'd. Without this timer, a command that only waits (for example for an agent) would exit
+  // early.
   const running = setInterval(() => {}, LONGEST_TIMER_MS)
   const status = await run(words, { env, stdin, stdout, stderr, signal })
   clearInterval(running)
-  // Keep-alive sockets and signal handlers would hold the process; all output has been handed over by now.
+  // Flush the output before exiting explicitly. Keep-alive sockets and signal handlers would prevent a normal exit.
   await new Promise((resolve) => stdout.write('', resolve))
-  // An error of the last write is reported after that.
+  // An error from the last write is emitted one tick later.
   await new Promise((resolve) => setImmediate(resolve))
   const isLost = lost !== '' && !isService(words)
   if (isLost) linesTo(stderr)(cliError('FILE_UNWRITABLE', { path: 'standard output', reason: lost }).message)

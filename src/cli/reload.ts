@@ -1,5 +1,5 @@
 /**
- * `hanse reload`: makes the agent read its configuration again.
+ * `hanse reload`: makes the agent reload its configuration.
  */
 import { withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
@@ -7,7 +7,7 @@ import type { Command } from './command.ts'
 
 export const command: Command = {
   name: 'reload',
-  help: 'Makes the agent read its configuration again and apply what can be changed while it runs (docs/configuration.md).',
+  help: 'Makes the agent re-read its configuration and apply the reloadable settings (see docs/configuration.md).',
   flags: CLIENT_FLAGS,
   run(context) {
     return withAgent(context, async (agent) => {

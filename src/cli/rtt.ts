@@ -22,7 +22,7 @@ function named(name: string, coordinate: Coordinate | null): readonly Named[] {
   return coordinate === null ? [] : [{ name, coordinate }]
 }
 
-/** Coordinates of the LAN's nodes, or of all servers as `node.datacenter`. */
+/** Returns the coordinates of the LAN nodes or, for the WAN, of all servers named `node.datacenter`. */
 async function coordinates(agent: AgentApi, wan: boolean): Promise<readonly Named[]> {
   if (!wan) {
     const nodes = await agent.get(DOING, NODES)
@@ -43,22 +43,22 @@ async function ownName(agent: AgentApi, wan: boolean): Promise<string> {
 function coordinateOf(all: readonly Named[], name: string, wan: boolean): Coordinate {
   const found = all.find((each) => each.name === name)
   if (found) return found.coordinate
-  const names = wan ? 'servers are written node.datacenter' : 'its coordinate comes some seconds after it joined'
+  const names = wan ? 'specify servers as node.datacenter' : 'a node gets its coordinate a few seconds after it joins'
   throw cliError('ARGUMENTS', { message: `Could not find a coordinate for node "${name}": ${names}` })
 }
 
-/** @throws ARGUMENTS for a name without its datacenter */
+/** @throws ARGUMENTS if the name has no datacenter suffix */
 function checkWanName(name: string): void {
   if (/^.+\.[^.]+$/.test(name)) return
-  throw cliError('ARGUMENTS', { message: `Node "${name}": with -wan it is written node.datacenter` })
+  throw cliError('ARGUMENTS', { message: `Invalid node "${name}": with -wan, use the form node.datacenter` })
 }
 
 export const command: Command = {
   name: 'rtt',
   usage: 'NODE [NODE]',
-  help: 'Estimates the round-trip time between two nodes, or between a node and the agent, from their coordinates.',
+  help: 'Estimates the round-trip time between two nodes, or between a node and the agent, from their network coordinates.',
   args: [1, 2],
-  flags: { ...CLIENT_FLAGS, wan: { kind: 'bool', help: 'Between servers, as node.datacenter' } },
+  flags: { ...CLIENT_FLAGS, wan: { kind: 'bool', help: 'Use WAN coordinates; specify servers as node.datacenter' } },
   run(context) {
     const { flags, args, print } = context
     const wan = flags.bool('wan')
@@ -67,7 +67,7 @@ export const command: Command = {
       const [first = '', second = await ownName(agent, wan)] = args
       const all = await coordinates(agent, wan)
       const [a, b] = [coordinateOf(all, first, wan), coordinateOf(all, second, wan)]
-      // The formula has its home in gossip/, which only this command needs.
+      // Imported lazily: this is the only command that needs gossip/.
       const { coordinateDistanceS } = await import('#gossip')
       const seconds = coordinateDistanceS({ ...a, Vec: a.Vec ?? [] }, { ...b, Vec: b.Vec ?? [] })
       const kind = wan ? 'WAN' : 'LAN'

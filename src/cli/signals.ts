@@ -1,30 +1,30 @@
 /**
- * What signals mean to this process. Every one that would end it stops its command in order, so that no program that it has
- * started is left behind.
+ * Signal handling for the CLI process. Every terminating signal stops the command gracefully, so that no child process
+ * is left behind.
  */
 
 import { systemClock } from '#base'
 
-/** A further signal within this time asks for nothing more: a terminal that closes sends several, and so do wrappers. */
+/** Repeated signals within this time are debounced: a closing terminal and wrapper scripts send several at once. */
 const SAME_WISH_MS = 1_000
 const STATUS_INTERRUPTED = 130
 const STOPPING = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
 
 interface Hangups {
-  /** A hangup stops no service: it asks for a reload, which may come before there is anything to reload. */
+  /** SIGHUP does not stop a daemon. It requests a reload, and may arrive before startup has finished. */
   readonly isService: boolean
-  /** Whether one has come already. */
+  /** Whether SIGHUP has already arrived. */
   readonly isHungUp: boolean
 }
 
 /**
- * Takes the signals from now on.
+ * Installs the signal handlers.
  *
- * @returns a signal that is aborted by the first one; after a second, a second later or more, the process ends
+ * @returns an AbortSignal that the first signal aborts. A second signal, at least one second later, exits the process.
  */
 export function interruptible({ isService, isHungUp }: Hangups): AbortSignal {
   const abort = new AbortController()
-  /** Whether `hanse up` has started this process, and ends it in its own time. */
+  /** Whether `hanse up` started this process and controls its shutdown. */
   const started = process.env.HANSE_STOP_WITH_STDIN === '1'
   let sinceMs = 0
   const stop = (signal: string) => {
@@ -33,14 +33,16 @@ export function interruptible({ isService, isHungUp }: Hangups): AbortSignal {
       abort.abort(new Error(`stopped by ${signal}`))
       return
     }
-    // Ctrl-C reaches the whole process group, and then `hanse up` stops this process as well: that is no wish to end at once.
+    // Ctrl-C reaches the whole process group, and `hanse up` then signals this process again. That is not a request to
+    // exit immediately.
     if (!started && systemClock.nowMs() - sinceMs >= SAME_WISH_MS) process.exit(STATUS_INTERRUPTED)
   }
   for (const signal of STOPPING) process.on(signal, () => stop(signal))
   process.on('SIGHUP', () => {
     if (!isService) stop('SIGHUP')
   })
-  // Node would open a debugger to everybody on this machine. Operators of Consul send this signal to see metrics.
+  // By default, SIGUSR1 makes Node open a debugger port to all local users. Consul operators send this signal to dump
+  // metrics.
   process.on('SIGUSR1', () => {})
   if (started) {
     process.stdin.on('close', () => stop('the end of standard input'))
@@ -50,7 +52,7 @@ export function interruptible({ isService, isHungUp }: Hangups): AbortSignal {
   return abort.signal
 }
 
-/** Says whether an error is only that a signal has come: its reason, or what was made of it on the way. */
+/** Whether an error was caused only by a signal: the abort reason is the error itself or is in its cause chain. */
 export function isInterruption(error: unknown, signal: AbortSignal): boolean {
   if (!signal.aborted) return false
   for (let cause = error; cause !== undefined; cause = cause instanceof Error ? cause.cause : undefined) {

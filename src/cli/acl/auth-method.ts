@@ -1,5 +1,5 @@
 /**
- * `hanse acl auth-method …`: creates, changes, shows and removes auth methods.
+ * `hanse acl auth-method …`: creates, updates, reads, lists and deletes auth methods.
  */
 import { authMethodNamed, listOf, type Query, segment } from '#client'
 import { ACLAuthMethod, ACLAuthMethodListStub } from '#codec'
@@ -15,13 +15,25 @@ const stubs = listOf(ACLAuthMethodListStub)
 const NAME: FlagSpecs = { name: { kind: 'string', value: 'name', help: 'Name of the auth method (required)' } }
 const WRITTEN: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
-  'display-name': { kind: 'string', value: 'text', help: 'Name for user interfaces' },
-  'max-token-ttl': { kind: 'string', value: 'duration', help: 'How long its tokens are good' },
-  'token-locality': { kind: 'string', value: 'local|global', help: 'Where its tokens are good' },
-  config: { kind: 'string', value: 'json', help: 'Configuration of the type as JSON; @file, or - for standard input' },
-  'kubernetes-host': { kind: 'string', value: 'url', help: 'Address of the Kubernetes API' },
-  'kubernetes-ca-cert': { kind: 'string', value: 'pem', help: 'CA certificate of the Kubernetes API; @file' },
-  'kubernetes-service-account-jwt': { kind: 'string', value: 'jwt', help: 'JWT that may make TokenReviews; @file' },
+  'display-name': { kind: 'string', value: 'text', help: 'Display name for user interfaces' },
+  'max-token-ttl': { kind: 'string', value: 'duration', help: 'Lifetime of the tokens that a login creates' },
+  'token-locality': { kind: 'string', value: 'local|global', help: 'Whether a login creates local or global tokens' },
+  config: {
+    kind: 'string',
+    value: 'json',
+    help: 'Type-specific configuration as JSON; @file reads a file, - reads standard input',
+  },
+  'kubernetes-host': { kind: 'string', value: 'url', help: 'URL of the Kubernetes API server' },
+  'kubernetes-ca-cert': {
+    kind: 'string',
+    value: 'pem',
+    help: 'CA certificate of the Kubernetes API server; @file reads a file',
+  },
+  'kubernetes-service-account-jwt': {
+    kind: 'string',
+    value: 'jwt',
+    help: 'Service account JWT that is allowed to create TokenReviews; @file reads a file',
+  },
 }
 
 function nameOf(flags: Flags): string {
@@ -39,10 +51,10 @@ function write(agent: AgentApi, doing: string, path: string, body: object, query
 const shown = (context: CommandContext, method: ACLAuthMethod) =>
   show(context, ACLAuthMethod.toJson(method), () => authMethodLines(method, context.flags))
 
-/** Puts what the flags say, beside the name, into the fields of an auth method. */
+/** Applies the flags, except -name, to the fields of an auth method. */
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
 
-/** Reads what the flags say. @throws ARGUMENTS for a configuration that is no JSON */
+/** Builds an `Edit` from the flags. @throws ARGUMENTS if -config is not valid JSON */
 async function editOf(context: CommandContext): Promise<Edit> {
   const { flags } = context
   const text = (flag: string, field: string) => {
@@ -66,7 +78,7 @@ async function editOf(context: CommandContext): Promise<Edit> {
   return (fields) => {
     const edited: Readonly<Record<string, unknown>> = { ...fields, ...given }
     if (Object.keys(kubernetes).length === 0) return edited
-    // A new address alone takes neither the CA nor the JWT away.
+    // Merge, so that changing only the host preserves the CA certificate and the JWT.
     return { ...edited, Config: { ...Object(edited['Config']), ...kubernetes } }
   }
 }
@@ -80,7 +92,7 @@ function parsed(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw cliError('ARGUMENTS', { message: 'Error parsing JSON for auth method config: it is no JSON' }, error)
+    throw cliError('ARGUMENTS', { message: 'Error parsing JSON for auth method config: invalid JSON' }, error)
   }
 }
 
@@ -91,7 +103,7 @@ export const create: Command = {
     ...FORMAT_FLAGS,
     ...NAME,
     ...WRITTEN,
-    type: { kind: 'string', value: 'type', help: 'kubernetes or jwt (required)' },
+    type: { kind: 'string', value: 'type', help: 'Auth method type: kubernetes or jwt (required)' },
   },
   async run(context) {
     const { flags } = context
@@ -106,13 +118,13 @@ export const create: Command = {
 
 export const update: Command = {
   name: 'acl auth-method update',
-  help: 'What is not given stays as it is, unless -no-merge is given.',
+  help: 'Fields that you omit keep their current values, unless you pass -no-merge.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...NAME,
     ...WRITTEN,
-    'no-merge': { kind: 'bool', help: 'What is not given is taken away' },
+    'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   async run(context) {
     const { flags } = context

@@ -1,5 +1,5 @@
 /**
- * `hanse acl binding-rule …`: creates, changes, shows and removes binding rules.
+ * `hanse acl binding-rule …`: creates, updates, reads, lists and deletes binding rules.
  */
 import { BINDING_RULES, type Query, segment } from '#client'
 import { ACLBindingRule } from '#codec'
@@ -12,16 +12,20 @@ import { fullId } from './ids.ts'
 import { bindingRuleLines, bindingRuleListLines, FORMAT_FLAGS, show } from './text.ts'
 
 const ID: FlagSpecs = {
-  id: { kind: 'string', value: 'id', help: 'ID of the binding rule, or its beginning (required)' },
+  id: { kind: 'string', value: 'id', help: 'ID or unique ID prefix of the binding rule (required)' },
 }
 const WRITTEN: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
-  selector: { kind: 'string', value: 'expression', help: 'Which logins it is for; all when empty' },
+  selector: {
+    kind: 'string',
+    value: 'expression',
+    help: 'Expression that selects the logins to which the rule applies (default: all)',
+  },
   'bind-type': { kind: 'string', value: 'type', help: 'service, node, role, policy or templated-policy' },
   'bind-name': {
     kind: 'string',
     value: 'name',
-    help: 'Name that tokens are bound to; may hold variables of the login',
+    help: 'Name to bind tokens to; may interpolate identity attributes of the login',
   },
   'bind-vars': { kind: 'list', value: 'name=value', help: 'Variable of a templated policy' },
 }
@@ -69,7 +73,7 @@ export const create: Command = {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...WRITTEN,
-    method: { kind: 'string', value: 'name', help: 'Auth method that it belongs to (required)' },
+    method: { kind: 'string', value: 'name', help: 'Auth method that the rule belongs to (required)' },
   },
   run(context) {
     const { flags } = context
@@ -84,13 +88,13 @@ export const create: Command = {
 
 export const update: Command = {
   name: 'acl binding-rule update',
-  help: 'What is not given stays as it is, unless -no-merge is given.',
+  help: 'Fields that you omit keep their current values, unless you pass -no-merge.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...ID,
     ...WRITTEN,
-    'no-merge': { kind: 'bool', help: 'What is not given is taken away' },
+    'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {
@@ -121,7 +125,7 @@ export const listAll: Command = {
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
-    method: { kind: 'string', value: 'name', help: 'Those of one auth method' },
+    method: { kind: 'string', value: 'name', help: 'List only the rules of this auth method' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {

@@ -1,6 +1,5 @@
 /**
- * IDs of ACL objects as people type them: the beginning of one, as long as it fits no other object, and `anonymous` for the
- * token of those who have none.
+ * Resolves ACL object IDs given on the command line: a unique ID prefix, or `anonymous` for the anonymous token.
  */
 import { listOf, type Question } from '#client'
 import { string, struct } from '#codec'
@@ -8,7 +7,7 @@ import type { AgentApi } from '../agent-api.ts'
 import { cliError } from '../errors.ts'
 
 const UUID_CHARACTERS = 36
-/** The same in every installation. */
+/** Accessor ID of the anonymous token, which is the same in every installation. */
 const ANONYMOUS_ACCESSOR = '00000000-0000-0000-0000-000000000002'
 
 type Item = { readonly ID: string } | { readonly AccessorID: string }
@@ -21,21 +20,24 @@ const LISTS = {
   'binding rule': { path: '/v1/acl/binding-rules', kind: byId },
 } as const satisfies Readonly<Record<string, Question<readonly Item[]>>>
 
-/** The ID that is meant. @throws ARGUMENTS where none, or more than one, begins so; REQUEST_FAILED */
+/**
+ * Expands an ID prefix to the full ID.
+ * @throws ARGUMENTS if the prefix matches no object or several objects; REQUEST_FAILED
+ */
 export async function fullId(agent: AgentApi, what: keyof typeof LISTS, given: string): Promise<string> {
   if (what === 'token' && given === 'anonymous') return ANONYMOUS_ACCESSOR
   if (given === '' || given.length >= UUID_CHARACTERS) return given
   const objects: Question<readonly Item[]> = LISTS[what]
-  const found = await agent.get(`Error looking for the ${what}`, objects)
+  const found = await agent.get(`Error looking up the ${what}`, objects)
   const ids = found.map((item) => ('ID' in item ? item.ID : item.AccessorID)).filter((id) => id.startsWith(given))
   const [id] = ids
   if (id !== undefined && ids.length === 1) return id
   const some = `${ids.slice(0, 3).join(', ')}${ids.length > 3 ? ', …' : ''}`
-  const state = id === undefined ? 'no ID begins so' : `${ids.length} IDs begin so: ${some}`
-  throw cliError('ARGUMENTS', { message: `Find the ${what} "${given}": ${state}` })
+  const state = id === undefined ? 'no ID has this prefix' : `${ids.length} IDs have this prefix: ${some}`
+  throw cliError('ARGUMENTS', { message: `Cannot find the ${what} "${given}": ${state}` })
 }
 
-/** Links whose IDs are whole. @throws as fullId() */
+/** Expands the ID prefix of each link to the full ID. @throws the errors of `fullId()` */
 export async function fullLinks<T extends { readonly ID: string }>(
   agent: AgentApi,
   what: 'policy' | 'role',

@@ -1,5 +1,5 @@
 /**
- * Flags that say what a token or role is linked to, and what they come to.
+ * Flags that link a token or role to policies, roles and identities, and their parsing.
  */
 import type { ACLRole, ACLToken } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
@@ -8,23 +8,23 @@ import { cliError } from '../errors.ts'
 import { fullLinks } from './ids.ts'
 
 export const LINK_FLAGS: FlagSpecs = {
-  'policy-id': { kind: 'list', value: 'id', help: 'Policy by its ID; may be given several times' },
-  'policy-name': { kind: 'list', value: 'name', help: 'Policy by its name; may be given several times' },
-  'service-identity': { kind: 'list', value: 'name[:dc,…]', help: 'Service identity; may be given several times' },
-  'node-identity': { kind: 'list', value: 'name:dc', help: 'Node identity; may be given several times' },
-  'templated-policy': { kind: 'string', value: 'name', help: 'Builtin templated policy' },
+  'policy-id': { kind: 'list', value: 'id', help: 'ID of a policy to link; repeatable' },
+  'policy-name': { kind: 'list', value: 'name', help: 'Name of a policy to link; repeatable' },
+  'service-identity': { kind: 'list', value: 'name[:dc,…]', help: 'Service identity; repeatable' },
+  'node-identity': { kind: 'list', value: 'name:dc', help: 'Node identity; repeatable' },
+  'templated-policy': { kind: 'string', value: 'name', help: 'Name of a built-in templated policy' },
   var: { kind: 'list', value: 'name:value', help: 'Variable of the templated policy' },
 }
 
 export const ROLE_LINK_FLAGS: FlagSpecs = {
-  'role-id': { kind: 'list', value: 'id', help: 'Role by its ID; may be given several times' },
-  'role-name': { kind: 'list', value: 'name', help: 'Role by its name; may be given several times' },
+  'role-id': { kind: 'list', value: 'id', help: 'ID of a role to link; repeatable' },
+  'role-name': { kind: 'list', value: 'name', help: 'Name of a role to link; repeatable' },
 }
 
-/** What tokens and roles are linked to, but for the roles of a token. */
+/** The links that tokens and roles have in common, that is, all except a token's roles. */
 export type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
-/** Reads from the flags what a token or a role is to be linked to. @throws FLAG_VALUE */
+/** Parses the link flags of a token or role. @throws FLAG_VALUE */
 export function linksOf(flags: Flags, prefix = ''): Links {
   const template = flags.string(`${prefix}templated-policy`)
   return {
@@ -50,25 +50,25 @@ export function linksOf(flags: Flags, prefix = ''): Links {
   }
 }
 
-/** The same links with whole IDs, where the beginning of one was given. @throws ARGUMENTS, REQUEST_FAILED */
+/** Expands policy ID prefixes in the links to full IDs. @throws ARGUMENTS, REQUEST_FAILED */
 export async function completed(agent: AgentApi, links: Links): Promise<Links> {
   return { ...links, Policies: await fullLinks(agent, 'policy', links.Policies) }
 }
 
 /**
- * Refuses to create an object without any rights: a flag was forgotten.
+ * Rejects a token or role that would have no permissions, which usually means that a flag was forgotten.
  *
- * @param flags - those that could have given it some
+ * @param flags - the flags that grant permissions, listed in the error
  * @throws ARGUMENTS
  */
 export function requireSome(what: string, links: readonly (readonly unknown[] | null)[], flags: FlagSpecs): void {
   if (links.some((each) => each !== null && each.length > 0)) return
   const names = Object.keys(flags).filter((name) => name !== 'var')
-  const message = `Cannot create a ${what} without any rights: give at least one of ${names.map((name) => `-${name}`).join(', ')}`
+  const message = `Cannot create a ${what} without any permissions: specify at least one of ${names.map((name) => `-${name}`).join(', ')}`
   throw cliError('ARGUMENTS', { message })
 }
 
-/** `-var name:value`; templates know one variable, the name. @throws FLAG_VALUE */
+/** Parses `-var name:value`. The only variable that templates support is `name`. @throws FLAG_VALUE */
 export function variablesOf(flags: Flags): { Name: string } | null {
   const values = flags.list('var').map((text) => {
     const colon = text.indexOf(':')
@@ -101,7 +101,7 @@ export function joined(before: Links, more: Links): Links {
   }
 }
 
-/** For each kind of link those of the second where it has some, else those of the first. */
+/** Replaces each kind of link for which `by` has at least one entry. The other kinds stay as in `before`. */
 export function replaced(before: Links, by: Links): Links {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>
     list === null || list.length === 0 ? old : list

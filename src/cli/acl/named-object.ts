@@ -1,6 +1,6 @@
 /**
- * What policies and roles have in common on the command line: an ID, the beginning of one, or a name says which is meant, and
- * one is shown and removed in the same way.
+ * Code shared by the policy and role commands: lookup by ID, ID prefix or name, and the `read` and `delete`
+ * subcommands.
  */
 import { type Query, type Question, segment } from '#client'
 import type { Kind } from '#codec'
@@ -11,25 +11,25 @@ import { cliError } from '../errors.ts'
 import { fullId } from './ids.ts'
 import { FORMAT_FLAGS } from './text.ts'
 
-/** One sort of objects with IDs and names. */
+/** Describes a type of ACL object that has both an ID and a name. */
 export interface NamedObjects<T> {
-  /** Also the last part of the path where the HTTP API has one. */
+  /** Also the path segment of this type in the HTTP API. */
   readonly noun: 'policy' | 'role'
   readonly kind: Kind<T>
   readonly named: (name: string) => Question<T>
-  /** Prints one, as the flags ask for it. @returns the exit code */
+  /** Prints an object in the format that the flags select. @returns the exit code */
   readonly show: (context: CommandContext, object: T) => number
 }
 
 export const whichFlags = (noun: string): FlagSpecs => ({
-  id: { kind: 'string', value: 'id', help: `ID of the ${noun}, or its beginning` },
+  id: { kind: 'string', value: 'id', help: `ID or unique ID prefix of the ${noun}` },
   name: { kind: 'string', value: 'name', help: `Name of the ${noun}` },
 })
 
 /**
- * Returns the object that -id or -name names.
+ * Reads the object that -id or -name identifies.
  *
- * @param query - where it is read
+ * @param query - selects the datacenter and consistency mode of the read
  * @throws ARGUMENTS, REQUEST_FAILED
  */
 export async function findObject<T>(

@@ -1,5 +1,5 @@
 /**
- * `hanse acl policy …`: creates, changes, shows and removes policies.
+ * `hanse acl policy …`: creates, updates, reads, lists and deletes policies.
  */
 import { listOf, policyNamed, type Query } from '#client'
 import { ACLPolicy, ACLPolicyListStub } from '#codec'
@@ -15,11 +15,15 @@ import { FORMAT_FLAGS, policyLines, policyListLines, show } from './text.ts'
 const stubs = listOf(ACLPolicyListStub)
 const WRITTEN: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
-  rules: { kind: 'string', value: 'rules', help: 'Rules (HCL or JSON); @file, or - for standard input' },
+  rules: {
+    kind: 'string',
+    value: 'rules',
+    help: 'Policy rules in HCL or JSON; @file reads a file, - reads standard input',
+  },
   'valid-datacenter': {
     kind: 'list',
     value: 'dc',
-    help: 'Datacenter where it is in force; may be given several times',
+    help: 'Datacenter in which the policy applies; repeatable',
   },
 }
 
@@ -65,13 +69,13 @@ export const create: Command = {
 
 export const update: Command = {
   name: 'acl policy update',
-  help: 'What is not given stays as it is, unless -no-merge is given.',
+  help: 'Fields that you omit keep their current values, unless you pass -no-merge.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...WRITTEN,
     ...whichFlags('policy'),
-    'no-merge': { kind: 'bool', help: 'What is not given is taken away' },
+    'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {

@@ -1,5 +1,5 @@
 /**
- * `hanse acl role …`: creates, changes, shows and removes roles.
+ * `hanse acl role …`: creates, updates, reads, lists and deletes roles.
  */
 import { listOf, type Query, roleNamed } from '#client'
 import { ACLRole } from '#codec'
@@ -51,14 +51,14 @@ export const create: Command = {
 
 export const update: Command = {
   name: 'acl role update',
-  help: 'Links that are given are added to those that are there; with -no-merge they replace them.',
+  help: 'Adds the given policies and identities to the existing ones. With -no-merge, replaces the existing ones.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...LINK_FLAGS,
     ...DESCRIPTION,
     ...whichFlags('role'),
-    'no-merge': { kind: 'bool', help: 'What is not given is taken away' },
+    'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {

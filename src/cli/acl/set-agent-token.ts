@@ -1,5 +1,5 @@
 /**
- * `hanse acl set-agent-token`: gives the agent a token of its own, while it runs.
+ * `hanse acl set-agent-token`: sets one of the ACL tokens of a running agent.
  */
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'

@@ -1,5 +1,5 @@
 /**
- * `hanse acl templated-policy …`: the builtin templates, and what they make of a name.
+ * `hanse acl templated-policy …`: lists, reads and previews the built-in templated policies.
  */
 import { mapOf } from '#client'
 import { ACLPolicy, jsonName, string, struct } from '#codec'
@@ -25,7 +25,7 @@ function nameOf(flags: Flags): string {
   return name
 }
 
-/** The variable of each template that has one. */
+/** Help text and example value for each template that takes a variable. */
 const VARIABLES: ReadonlyMap<string, { readonly help: string; readonly example: string }> = new Map([
   ['builtin/service', { help: 'The name of the service.', example: 'api' }],
   ['builtin/node', { help: 'The node name.', example: 'node-1' }],

@@ -1,16 +1,16 @@
 /**
- * ACL objects as commands show them: blocks of aligned lines, or JSON.
+ * Formats ACL objects for CLI output, as aligned text or as JSON.
  */
 import { formatDuration } from '#base'
 import type { ACLAuthMethod, ACLAuthMethodListStub, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { CommandContext, FlagSpecs, Flags } from '../command.ts'
 
 export const FORMAT_FLAGS: FlagSpecs = {
-  format: { kind: 'string', value: 'pretty|json', help: 'How to show it (default pretty)' },
-  meta: { kind: 'bool', help: 'Show hash and indexes too' },
+  format: { kind: 'string', value: 'pretty|json', help: 'Output format (default: pretty)' },
+  meta: { kind: 'bool', help: 'Also show the hash and the create and modify indexes' },
 }
 
-/** Prints a value as JSON where that is asked for, else as lines. */
+/** Prints a value as JSON if -format=json is set, otherwise as text lines. */
 export function show({ flags, print }: CommandContext, json: unknown, lines: () => readonly string[]): number {
   if (flags.choice('format', ['pretty', 'json']) === 'json') print(JSON.stringify(json, null, 4))
   else for (const line of lines()) print(line)
@@ -45,7 +45,7 @@ export function policyLines(policy: Policy, flags: Flags): string[] {
   ]
 }
 
-/** Blocks with their names above, and an empty line at the end; nothing for none. */
+/** Formats a list as indented blocks, each under its name, followed by an empty line. An empty list has no lines. */
 export function listLines<T>(items: readonly T[], name: (item: T) => string, block: (item: T) => readonly string[]) {
   const lines = items.flatMap((item) => [`${name(item)}:`, ...indented(block(item))])
   return lines.length === 0 ? [] : [...lines, '']
@@ -117,7 +117,7 @@ export function roleListLines(roles: readonly ACLRole[], flags: Flags): string[]
   )
 }
 
-/** `2026-11-23 08:38:38.07 +0000 UTC`. */
+/** Formats a timestamp as Go does: `2026-11-23 08:38:38.07 +0000 UTC`. */
 function timeText(time: string): string {
   return time.replace('T', ' ').replace(/Z$/, ' +0000 UTC')
 }
@@ -144,7 +144,7 @@ type Expanded = Token & {
   readonly AgentACLDefaultPolicy: string
 }
 
-/** The token, and every policy that it comes to. */
+/** Formats a token together with all of its effective policies. */
 export function expandedLines(token: Expanded, flags: Flags): string[] {
   const policies = (token.ExpandedPolicies ?? []).flatMap((policy) => [
     'Policy:',

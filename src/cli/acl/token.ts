@@ -1,5 +1,5 @@
 /**
- * `hanse acl token …` and `hanse acl bootstrap`: creates, changes, copies, shows and removes tokens.
+ * `hanse acl token …` and `hanse acl bootstrap`: create, update, clone, read, list and delete tokens.
  */
 import { listOf, OWN_TOKEN, type Query, segment } from '#client'
 import { ACLToken, ACLTokenExpanded, ACLTokenListStub } from '#codec'
@@ -29,9 +29,9 @@ const ACCESSOR: FlagSpecs = {
   'accessor-id': {
     kind: 'string',
     value: 'id',
-    help: 'AccessorID of the token, or its beginning; "anonymous" for who has none',
+    help: 'Accessor ID or unique prefix of the token; "anonymous" selects the anonymous token',
   },
-  id: { kind: 'string', value: 'id', help: 'The same (older name)' },
+  id: { kind: 'string', value: 'id', help: 'Older name of -accessor-id' },
 }
 const LINKS: FlagSpecs = { ...LINK_FLAGS, ...ROLE_LINK_FLAGS }
 const prefixed = (prefix: string, specs: FlagSpecs): FlagSpecs =>
@@ -56,7 +56,7 @@ const shown = (context: CommandContext, token: ACLToken) =>
 export const bootstrap: Command = {
   name: 'acl bootstrap',
   usage: '[FILE]',
-  help: 'FILE, or - for standard input, may hold the secret that the token is to have.',
+  help: 'To choose the secret ID of the bootstrap token, pass it in FILE, or use - to read it from standard input.',
   args: [0, 1],
   flags: { ...API_FLAGS, ...FORMAT_FLAGS },
   async run(context) {
@@ -76,10 +76,10 @@ export const create: Command = {
     ...FORMAT_FLAGS,
     ...LINKS,
     ...DESCRIPTION,
-    accessor: { kind: 'string', value: 'id', help: 'AccessorID that it is to have' },
-    secret: { kind: 'string', value: 'id', help: 'SecretID that it is to have' },
-    local: { kind: 'bool', help: 'Good in this datacenter only' },
-    'expires-ttl': { kind: 'string', value: 'duration', help: 'How long it is good' },
+    accessor: { kind: 'string', value: 'id', help: 'Accessor ID of the new token (default: generated)' },
+    secret: { kind: 'string', value: 'id', help: 'Secret ID of the new token (default: generated)' },
+    local: { kind: 'bool', help: 'Create a local token, which is valid only in this datacenter' },
+    'expires-ttl': { kind: 'string', value: 'duration', help: 'Time after which the token expires' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {
@@ -100,7 +100,7 @@ export const create: Command = {
     }),
 }
 
-/** The body of a token, without what the server decides. */
+/** Returns the request body for a token, without the fields that the server sets. */
 function bodyOf(token: ACLToken): object {
   const {
     CreateTime: _time,
@@ -112,15 +112,15 @@ function bodyOf(token: ACLToken): object {
   return body
 }
 
-/** Older names of -append-…: what is given is added to what is there. */
+/** The older equivalents of the -append-… flags: they add the given links to the existing ones. */
 const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
   ['policies', 'roles', 'service-identities', 'node-identities'].map((kind): [string, FlagSpecs[string]] => [
     `merge-${kind}`,
-    { kind: 'bool', help: `Add the ${kind.replace('-', ' ')} to those that are there` },
+    { kind: 'bool', help: `Add the given ${kind.replace('-', ' ')} to the existing ones` },
   ]),
 )
 
-/** What a token is linked to after a change. */
+/** Computes a token's links after an update. */
 function changed(before: Links, flags: Flags): Links {
   const given = linksOf(flags)
   const [added, instead] = [joined(before, given), replaced(before, given)]
@@ -141,7 +141,7 @@ function changedRoles(before: ACLToken['Roles'], flags: Flags): NonNullable<ACLT
 
 export const update: Command = {
   name: 'acl token update',
-  help: 'Links that are given replace those of their kind; with -append-…, or with -merge-…, they are added.',
+  help: 'The given policies, roles or identities replace the existing ones of the same kind. To add to them instead, use the -append-… or -merge-… flags.',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
@@ -157,7 +157,7 @@ export const update: Command = {
       const accessor = await accessorOf(agent, flags)
       const path = pathOf(accessor)
       const read = (where: Query) => agent.get(`Error reading token "${accessor}"`, { path, kind: ACLToken }, where)
-      // A local token is in its datacenter alone.
+      // A local token exists only in its own datacenter. Global tokens are read from the primary.
       const where = (await read(NOW)).Local ? NOW : await inPrimary(agent)
       const written = await overwrite(async () => {
         const before = await read(where)
@@ -191,8 +191,8 @@ export const read: Command = {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...ACCESSOR,
-    self: { kind: 'bool', help: 'The token that the command is run with' },
-    expanded: { kind: 'bool', help: 'Show every policy that it comes to' },
+    self: { kind: 'bool', help: 'Read the token that this command authenticates with' },
+    expanded: { kind: 'bool', help: 'Also show all effective policies of the token' },
   },
   run(context) {
     const { flags } = context

@@ -11,7 +11,7 @@ const DATACENTERS = { path: '/v1/catalog/datacenters', kind: listOf(string) } as
 
 export const command: Command = {
   name: 'catalog datacenters',
-  help: 'Lists the names of all known datacenters, the nearest first.',
+  help: 'Lists all known datacenters, nearest first.',
   flags: API_FLAGS,
   run(context) {
     return withAgent(context, async (agent) => {

@@ -1,5 +1,5 @@
 /**
- * `hanse catalog nodes`: the nodes of a datacenter, or those that run a service, as a table.
+ * `hanse catalog nodes`: prints a table of a datacenter's nodes, or of the nodes that run a service.
  */
 
 import { instancesOf, listOf } from '#client'
@@ -14,7 +14,7 @@ const SHORT_ID_CHARACTERS = 8
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(Node) } as const
 type ShownNode = Pick<Node, 'ID' | 'Node' | 'Address' | 'Datacenter' | 'TaggedAddresses' | 'Meta'>
 
-/** Pairs as the API wants them in a query: `key:value`. */
+/** Converts the -node-meta flags to the `key:value` form of the query parameter. */
 export function nodeMetaQuery(flags: Flags): readonly string[] {
   return flags.pairs('node-meta').map(([key, value]) => `${key}:${value}`)
 }
@@ -24,7 +24,7 @@ async function ask(agent: AgentApi, flags: Flags): Promise<readonly ShownNode[]>
   const service = flags.string('service')
   if (service === undefined) return agent.get(DOING, NODES, query)
   const instances = await agent.get(DOING, instancesOf(service), query)
-  // A node that runs two instances is one node.
+  // List a node only once, even if it runs several instances.
   const nodes = new Map(instances.map((each) => [each.Node, { ...each, Meta: each.NodeMeta }] as const))
   return [...nodes.values()]
 }
@@ -55,21 +55,25 @@ export const command: Command = {
   name: 'catalog nodes',
   flags: {
     ...API_FLAGS,
-    detailed: { kind: 'bool', help: 'Show whole IDs, tagged addresses and metadata' },
-    near: { kind: 'string', value: 'node', help: 'Sort by distance from a node; _agent: from the agent' },
+    detailed: { kind: 'bool', help: 'Show full IDs, tagged addresses and metadata' },
+    near: {
+      kind: 'string',
+      value: 'node',
+      help: 'Sort by round-trip time from this node; _agent selects the agent’s node',
+    },
     'node-meta': {
       kind: 'list',
       value: 'key=value',
-      help: 'Only nodes with this metadata; may be given several times',
+      help: 'List only nodes with this metadata; repeatable',
     },
-    service: { kind: 'string', value: 'name', help: 'Only nodes that run this service' },
-    filter: { kind: 'string', value: 'expression', help: 'Only nodes for which it is true: Meta.zone == "z1"' },
+    service: { kind: 'string', value: 'name', help: 'List only nodes that run this service' },
+    filter: { kind: 'string', value: 'expression', help: 'Filter expression, for example Meta.zone == "z1"' },
   },
   run(context) {
     const { flags, print, warn } = context
     return withAgent(context, async (agent) => {
       const nodes = await ask(agent, flags)
-      // Scripts take an empty standard output for "none".
+      // Use standard error, because scripts treat empty standard output as "no nodes".
       if (nodes.length === 0) warn('No nodes match the given query - try expanding your search.')
       else print(flags.bool('detailed') ? detailed(nodes) : standard(nodes))
       return 0

@@ -1,5 +1,5 @@
 /**
- * `hanse catalog services`: the names of a datacenter's services, or those of one node, with their tags if wanted.
+ * `hanse catalog services`: lists the services of a datacenter or of one node, optionally with their tags.
  */
 
 import { SERVICES, segment } from '#client'
@@ -36,11 +36,11 @@ export const command: Command = {
   flags: {
     ...API_FLAGS,
     tags: { kind: 'bool', help: 'Show the tags of each service' },
-    node: { kind: 'string', value: 'name or ID', help: 'Only services of this node' },
+    node: { kind: 'string', value: 'name or ID', help: 'List only services on this node' },
     'node-meta': {
       kind: 'list',
       value: 'key=value',
-      help: 'Only services of nodes with this metadata; may be given several times',
+      help: 'List only services on nodes with this metadata; repeatable',
     },
   },
   run(context) {

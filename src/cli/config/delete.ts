@@ -1,5 +1,5 @@
 /**
- * `hanse config delete`: removes a config entry.
+ * `hanse config delete`: deletes a config entry.
  */
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -8,7 +8,7 @@ import { readEntryText, wordOf } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { CAS_FLAGS, casOf, ENTRY_FLAGS, type EntryName, entryNameOf, entryPath, nameInFile } from './entry-name.ts'
 
-/** The entry that flags, or a file, name. @throws ARGUMENTS */
+/** Identifies the entry from -kind and -name, or from -filename. @throws ARGUMENTS */
 async function entryOf(context: CommandContext): Promise<EntryName> {
   const file = context.flags.string('filename')
   if (file === undefined) return entryNameOf(context.flags)
@@ -19,7 +19,9 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
   const kind = wordOf(entry, 'Kind')
   const name = nameInFile(kind, wordOf(entry, 'Name'))
   if (kind !== '' && name !== '') return { kind, name }
-  throw cliError('ARGUMENTS', { message: `Delete the config entry of "${file}": it does not say its kind and name` })
+  throw cliError('ARGUMENTS', {
+    message: `Cannot delete the config entry in "${file}": the file must specify a kind and a name`,
+  })
 }
 
 export const command: Command = {
@@ -28,7 +30,11 @@ export const command: Command = {
     ...API_FLAGS,
     ...ENTRY_FLAGS,
     ...CAS_FLAGS,
-    filename: { kind: 'string', value: 'file', help: 'Instead of -kind and -name: the file of the entry' },
+    filename: {
+      kind: 'string',
+      value: 'file',
+      help: 'File containing the entry to delete, instead of -kind and -name',
+    },
   },
   async run(context) {
     const { flags, print, warn } = context

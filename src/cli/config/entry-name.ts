@@ -1,11 +1,11 @@
 /**
- * What the commands about config entries share: which entry is meant, and its path.
+ * Flags and helpers shared by the `hanse config` commands to identify a config entry and build its API path.
  */
 import { segment } from '#client'
 import type { FlagSpec, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
-/** Kinds that have only one entry, and its name. */
+/** Kinds that have only one entry, mapped to that entry's fixed name. */
 const NAMES_OF_ONE: Readonly<Record<string, string>> = { mesh: 'mesh' }
 
 export interface EntryName {
@@ -16,20 +16,24 @@ export interface EntryName {
 export const KIND_FLAG: FlagSpec = {
   kind: 'string',
   value: 'kind',
-  help: 'Kind of the entry: service-defaults, proxy-defaults, …',
+  help: 'Config entry kind: service-defaults, proxy-defaults, …',
 }
 
 export const ENTRY_FLAGS: FlagSpecs = {
   kind: KIND_FLAG,
-  name: { kind: 'string', value: 'name', help: 'Name of the entry' },
+  name: { kind: 'string', value: 'name', help: 'Config entry name' },
 }
 
 export const CAS_FLAGS: FlagSpecs = {
-  cas: { kind: 'bool', help: 'Only if the entry has -modify-index still' },
-  'modify-index': { kind: 'number', value: 'index', help: 'For -cas; 0: only if there is no such entry' },
+  cas: { kind: 'bool', help: 'Check-and-set: apply only if the entry’s index still equals -modify-index' },
+  'modify-index': {
+    kind: 'number',
+    value: 'index',
+    help: 'Expected index for -cas; 0 means that the entry must not exist',
+  },
 }
 
-/** Reads from the flags which entry is meant. @throws ARGUMENTS where one of them is missing */
+/** Returns the kind and name given by the flags. @throws ARGUMENTS if either is missing */
 export function entryNameOf(flags: Flags): EntryName {
   const kind = kindOf(flags)
   const name = flags.string('name') ?? NAMES_OF_ONE[kind] ?? ''
@@ -37,14 +41,14 @@ export function entryNameOf(flags: Flags): EntryName {
   return { kind, name }
 }
 
-/** Reads from the flags which kind of entry is meant. @throws ARGUMENTS */
+/** Returns the value of the required -kind flag. @throws ARGUMENTS */
 export function kindOf(flags: Flags): string {
   const kind = flags.string('kind') ?? ''
   if (kind === '') throw cliError('ARGUMENTS', { message: 'Must specify the -kind parameter' })
   return kind
 }
 
-/** The parameter of a conditional change. @throws ARGUMENTS where only one half of the condition is given */
+/** Returns the check-and-set query parameter. @throws ARGUMENTS if only one of -cas and -modify-index is given */
 export function casOf(flags: Flags): { readonly cas: number | undefined } {
   const given = flags.bool('cas')
   const index = flags.number('modify-index')
@@ -55,7 +59,7 @@ export function casOf(flags: Flags): { readonly cas: number | undefined } {
   return { cas: given ? index : undefined }
 }
 
-/** The name of an entry as it stands in a file, where an entry that is the only one of its kind may have none. */
+/** Returns the name of an entry read from a file. A singleton kind may omit its name. */
 export function nameInFile(kind: string, name: string): string {
   return name === '' ? (NAMES_OF_ONE[kind] ?? '') : name
 }

@@ -1,5 +1,5 @@
 /**
- * `hanse config explain`: where the calls of a service go, each step with the config entry that it comes from.
+ * `hanse config explain`: shows a service's discovery chain, with the config entry that causes each step.
  */
 import { visibleText } from '#base'
 import { type ExplainedChain, explainedChainOf } from '#client'
@@ -10,7 +10,7 @@ import type { Command } from '../command.ts'
 
 const JSON_INDENT = '    '
 
-/** Draws lines of different depths as a tree. */
+/** Renders lines as a tree, according to their depth. */
 function treeOf(lines: ExplainedChain['Lines']): string {
   const isLast = lines.map(({ Depth }, at) => {
     const next = lines.slice(at + 1).find((line) => line.Depth <= Depth)
@@ -32,14 +32,14 @@ function treeOf(lines: ExplainedChain['Lines']): string {
 export const command: Command = {
   name: 'config explain',
   usage: 'SERVICE',
-  help: `Shows routes, splits, redirects, failover, subsets and timeouts as a tree. Behind each line stands the config entry that says
-so; what has none is the default.`,
+  help: `Shows the routes, splits, redirects, failover, subsets and timeouts of a service as a tree. Each line ends with the config
+entry that sets it. A line without a config entry shows a default.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
     ...API_FLAGS,
-    from: { kind: 'string', value: 'service', help: 'The service that calls: its own settings count, too' },
-    format: { kind: 'string', value: 'pretty or json', help: 'How to show it, default pretty' },
+    from: { kind: 'string', value: 'service', help: 'Calling service, whose upstream settings are then included' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const { flags, args, print } = context
@@ -47,7 +47,7 @@ so; what has none is the default.`,
     const question = explainedChainOf(service)
     const format = flags.choice('format', ['pretty', 'json'])
     return withAgent(context, async (agent) => {
-      const found = await agent.get(`Error explaining the calls of ${service}`, question, {
+      const found = await agent.get(`Error explaining the routing for ${service}`, question, {
         source: flags.string('from'),
       })
       print(

@@ -1,5 +1,5 @@
 /**
- * `hanse config list`: the names of all config entries of a kind.
+ * `hanse config list`: lists the names of all config entries of a kind.
  */
 
 import { listOf, segment } from '#client'
@@ -16,7 +16,7 @@ export const command: Command = {
   flags: {
     ...API_FLAGS,
     kind: KIND_FLAG,
-    filter: { kind: 'string', value: 'expression', help: 'Only entries that the expression holds for' },
+    filter: { kind: 'string', value: 'expression', help: 'Filter expression; list only matching entries' },
   },
   run(context) {
     const { flags, print } = context

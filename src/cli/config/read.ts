@@ -18,9 +18,9 @@ export const command: Command = {
       const doing = `Error reading config entry ${entry.kind}/${entry.name}`
       const found = await agent.find(doing, { path: entryPath(entry), kind: any })
       if (typeof found !== 'object' || found === null) {
-        throw cliError('REQUEST_FAILED', { doing, reason: 'the answer is not an entry', hint: '' })
+        throw cliError('REQUEST_FAILED', { doing, reason: 'the response is not a config entry', hint: '' })
       }
-      // The store compares entries by it: people have no use for it, and it would be in the way when the text is written back.
+      // Omit `Hash`: the store uses it to compare entries, and it would get in the way when the output is written back.
       const shown = Object.entries(found).filter(([key]) => key !== 'Hash')
       print(goJson(Object.fromEntries(shown), { indent: '    ' }))
       return 0

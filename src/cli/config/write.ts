@@ -10,8 +10,8 @@ import { CAS_FLAGS, casOf, nameInFile } from './entry-name.ts'
 export const command: Command = {
   name: 'config write',
   usage: 'FILE',
-  help: `Writes the config entry of a file (HCL or JSON; - for standard input). In whichever datacenter it is asked, the entry
-is written in the primary one and comes back from there.`,
+  help: `Writes the config entry in FILE (HCL or JSON; - reads standard input). You can run this in any datacenter: the entry is
+written in the primary datacenter and replicated from there.`,
   args: [1, 1],
   flags: { ...API_FLAGS, ...CAS_FLAGS },
   async run(context) {

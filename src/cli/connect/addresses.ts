@@ -1,11 +1,15 @@
-/** Flags that are addresses, as all proxies have them. */
+/**
+ * Parses the host:port flags that all proxy commands share.
+ */
 import { type HostPort, parseHostPort } from '#base'
 import type { Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 const GATEWAY_PORT = 8443
 
-/** The address that a flag gives, or the fallback; its port may be left out where the fallback's is meant. @throws FLAG_VALUE */
+/**
+ * Parses an address flag, or returns `fallback` if it is unset. An omitted port defaults to `port`. @throws FLAG_VALUE
+ */
 export function addressFlag(flags: Flags, name: string, fallback: HostPort, port = fallback.port): HostPort {
   const text = flags.string(name)
   if (text === undefined) return fallback
@@ -14,7 +18,7 @@ export function addressFlag(flags: Flags, name: string, fallback: HostPort, port
   return parsed
 }
 
-/** Where a gateway is reached, in its own datacenter and from others. @throws FLAG_VALUE */
+/** Returns the LAN and WAN addresses that a gateway advertises. @throws FLAG_VALUE */
 export function advertisedAddresses(flags: Flags): { readonly lan: HostPort; readonly wan: HostPort } {
   const lan = addressFlag(flags, 'address', { host: '127.0.0.1', port: GATEWAY_PORT })
   return { lan, wan: addressFlag(flags, 'wan-address', lan, GATEWAY_PORT) }

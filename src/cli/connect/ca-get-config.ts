@@ -1,5 +1,5 @@
 /**
- * `hanse connect ca get-config`: shows the configuration of the certificate authority as JSON.
+ * `hanse connect ca get-config`: prints the mesh CA configuration as JSON.
  */
 import { any, goJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -14,7 +14,8 @@ export const command: Command = {
     return withAgent(context, async (agent) => {
       const doing = 'Error querying CA configuration'
       const configuration = await agent.find(doing, { path: '/v1/connect/ca/configuration', kind: any })
-      if (configuration === undefined) throw cliError('REQUEST_FAILED', { doing, reason: 'there is none', hint: '' })
+      if (configuration === undefined)
+        throw cliError('REQUEST_FAILED', { doing, reason: 'no CA configuration exists', hint: '' })
       context.print(goJson(configuration, { indent: '\t' }))
       return 0
     })

@@ -1,5 +1,5 @@
 /**
- * `hanse connect ca set-config`: changes the certificate authority; another kind of key makes a new root.
+ * `hanse connect ca set-config`: updates the mesh CA configuration. Changing the key type rotates the root.
  */
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -9,14 +9,18 @@ import { cliError } from '../errors.ts'
 
 export const command: Command = {
   name: 'connect ca set-config',
-  help: `Writes the configuration of a file (HCL or JSON; - for standard input): Provider and Config. Another provider or another
-kind of key makes a new root, which the old one signs, so that no connection fails while certificates are renewed.`,
+  help: `Sets the CA configuration (Provider and Config) from an HCL or JSON file. Changing the provider or the key type rotates the
+root. The old root cross-signs the new root, so that connections keep working while certificates are renewed.`,
   flags: {
     ...API_FLAGS,
-    'config-file': { kind: 'string', value: 'file', help: 'File with the configuration; - for standard input' },
+    'config-file': {
+      kind: 'string',
+      value: 'file',
+      help: 'File containing the CA configuration; - reads standard input',
+    },
     'force-without-cross-signing': {
       kind: 'bool',
-      help: 'Also when the old root cannot sign the new one: connections fail until all certificates are renewed',
+      help: 'Rotate even if the old root cannot cross-sign the new root; connections fail until all certificates are renewed',
     },
   },
   async run(context) {

@@ -1,5 +1,5 @@
 /**
- * The program Envoy: found, looked at, and run in the place of this process.
+ * Locates the Envoy binary, checks its version, and replaces the current process with it (execve).
  */
 
 import { spawn } from 'node:child_process'
@@ -15,14 +15,14 @@ type Environment = CommandContext['env']
 
 const VERSION_BYTES = 4_096
 const SECRET_FILE_MODE = 0o600
-/** Its files are in memory alone. */
+/** A tmpfs, so files in it never reach the disk. */
 const MEMORY_FOLDER = '/dev/shm'
 const STDIN = 0
 
-/** The versions that are known to work, as errors name them. */
+/** The supported Envoy versions, formatted for error messages. */
 const supported = () => ENVOY_VERSIONS.toReversed().join(', ')
 
-/** Finds Envoy in PATH, unless a flag says where it is. @throws ENVOY_MISSING */
+/** Returns the path given by -envoy-binary, or finds Envoy in PATH. @throws ENVOY_MISSING */
 export function findEnvoy({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): string {
   const named = flags.string('envoy-binary')
   const places =
@@ -43,13 +43,15 @@ function isProgram(path: string): boolean {
 
 const numbers = (version: string) => version.split('.').map(Number)
 
-/** Whether a version comes before another, whatever its patch: all patches of a version are configured alike. */
+/** Compares major and minor versions. The patch version is ignored, because it does not affect the configuration. */
 function isOlder(version: string, than: string): boolean {
   const [[major = 0, minor = 0], [thanMajor = 0, thanMinor = 0]] = [numbers(version), numbers(than)]
   return major === thanMajor ? minor < thanMinor : major < thanMajor
 }
 
-/** Asks Envoy for its version. Newer ones than those that are known are let through. @throws ENVOY_VERSION */
+/**
+ * Checks the output of `envoy --version`. Versions newer than the supported ones are accepted. @throws ENVOY_VERSION
+ */
 export async function checkEnvoy(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
   const [stdout, stderr] = [new FirstBytes(VERSION_BYTES), new FirstBytes(VERSION_BYTES)]
   await runProgram({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
@@ -57,37 +59,41 @@ export async function checkEnvoy(program: string, { env, signal }: Pick<CommandC
   const version = /\/(\d+\.\d+\.\d+)[^/]*\//.exec(stdout.text)?.[1]
   const oldest = ENVOY_VERSIONS.at(-1) ?? ''
   if (version !== undefined && !isOlder(version, oldest)) return
-  throw cliError('ENVOY_VERSION', { program, version: version ?? 'of no version that it tells', versions: supported() })
+  throw cliError('ENVOY_VERSION', { program, version: version ?? '(unknown)', versions: supported() })
 }
 
-/** Flags by which several Envoys follow each other; without them, all Envoys of a machine would claim the same place. */
+/**
+ * Envoy's hot restart flags. If none is given, hot restart is disabled, because all Envoys on a host would otherwise
+ * claim the same base ID.
+ */
 const HOT_RESTART = /^--(restart-epoch|base-id|base-id-path|use-dynamic-base-id|disable-hot-restart)\b/
 
 /**
- * Becomes Envoy: same process, same output, and no program between it and its signals. Its configuration, with the token, is in
- * a file without a name, which it has as its standard input.
+ * Replaces this process with Envoy, which keeps the PID and output streams and receives signals directly. The bootstrap
+ * configuration contains the token, so it is passed as an unlinked file on standard input.
  *
- * @param words - more flags for Envoy
+ * @param words - extra command-line arguments for Envoy
  * @throws FILE_UNWRITABLE
  */
 export function becomeEnvoy(program: string, bootstrap: string, words: readonly string[], env: Environment): never {
   const file = namelessFile(bootstrap)
   if (env.HANSE_STOP_WITH_STDIN === '1') endWithStdin(env)
   closeSync(STDIN)
-  // The lowest number that is free is taken.
+  // open() returns the lowest free descriptor, which is now standard input.
   const input = openSync(`/dev/fd/${file}`, 'r')
   const own = [
     ...(words.some((word) => HOT_RESTART.test(word)) ? [] : ['--disable-hot-restart']),
-    // Callers that keep a connection are told to take another one as soon as rules change, and not some time in ten minutes.
+    // Drain keep-alive connections as soon as the configuration changes. By default Envoy spreads draining over ten
+    // minutes.
     ...(words.some((word) => word.startsWith('--drain-strategy')) ? [] : ['--drain-strategy', 'immediate']),
   ]
   const args = [program, '--config-path', `/dev/fd/${input}`, ...own, ...words]
   const variables = Object.entries(env).filter((pair): pair is [string, string] => pair[1] !== undefined)
   process.execve?.(program, args, Object.fromEntries(variables))
-  throw cliError('FILE_UNWRITABLE', { path: program, reason: 'this Node cannot become another program' })
+  throw cliError('FILE_UNWRITABLE', { path: program, reason: 'this Node.js runtime does not support execve' })
 }
 
-/** Writes into a file that nobody can open by name any more. @returns its descriptor */
+/** Writes text to an unlinked file, which cannot be opened by name. @returns the file descriptor */
 function namelessFile(text: string): number {
   const path = join(existsSync(MEMORY_FOLDER) ? MEMORY_FOLDER : tmpdir(), `hanse-${uuid(systemRandom)}`)
   try {
@@ -101,7 +107,7 @@ function namelessFile(text: string): number {
   }
 }
 
-/** Who started us may want us to end when our standard input does. Envoy knows nothing of that, so a shell looks after it. */
+/** Implements HANSE_STOP_WITH_STDIN for Envoy: a helper shell kills this process when standard input closes. */
 function endWithStdin({ PATH }: Environment): void {
   const script = 'cat > /dev/null; kill "$1"'
   const options = { detached: true, env: { PATH }, stdio: ['inherit', 'ignore', 'ignore'] } as const

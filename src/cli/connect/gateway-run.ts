@@ -9,7 +9,7 @@ import { DRAIN_MS, logOf, stopped } from './proxy-run.ts'
 import { isActiveAddress, needsWanListener } from './wan-address.ts'
 
 const DEFAULT_SERVICE = 'mesh-gateway'
-/** How long the server may take to forget our token at the end. */
+/** Timeout for the logout request at shutdown. */
 const LOGOUT_MS = 2_000
 
 /** Runs the mesh gateway until it is stopped. @returns the exit status */

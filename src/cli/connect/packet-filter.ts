@@ -1,8 +1,8 @@
 /**
- * Installs redirection rules in a network namespace, with nftables or else iptables.
+ * Installs transparent proxy redirection rules in a network namespace, using nftables or falling back to iptables.
  *
- * IPv6 that should be redirected is never left open: it is blocked where the kernel cannot redirect it, and where the kernel can do
- * neither, the installation fails unless the namespace has no IPv6 address.
+ * IPv6 traffic must never bypass the sidecar. If the kernel cannot redirect it, it is blocked. If the kernel can do
+ * neither, installation fails unless the namespace has no IPv6 address.
  */
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
@@ -24,13 +24,13 @@ const OUTPUT_BYTES = 4_096
 const ACTIONS = ['redirect', 'block'] as const
 const IPV4: FamilyRules = { family: 'ip', action: 'redirect' }
 const IPTABLES = { ip: 'iptables', ip6: 'ip6tables' } as const
-/** Succeeds if the kernel has no IPv6, or lists addresses of the loopback interface only. */
+/** Shell test that succeeds if the kernel has no IPv6 support, or if only the loopback interface has IPv6 addresses. */
 const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net/if_inet6; test $? = 1; }'
 
 /**
- * Replaces the rules of the namespace that `-netns` names, or of this process.
+ * Replaces the rules in the network namespace given by `-netns`, or in this process's namespace.
  *
- * @returns the treatment of IPv6; undefined if it has no rules
+ * @returns whether IPv6 is redirected or blocked; undefined if no IPv6 rules were installed
  * @throws REDIRECT_FAILED
  */
 export async function installRules(
@@ -59,7 +59,7 @@ class PacketFilter {
     this.#wanted = wanted
   }
 
-  /** @returns whether one of the tools has installed the rules of all these families */
+  /** @returns whether nft or iptables installed the rules for all the given IP families */
   async install(families: readonly FamilyRules[]): Promise<boolean> {
     for (const [program, install] of [
       ['nft', () => this.#nft(families)],
@@ -81,7 +81,8 @@ class PacketFilter {
     const rules = nftRules(this.#wanted, families)
     const run = (input: string) => this.#run(['nft', '-f', '-'], input)
     if (families.some(({ family }) => family === 'ip6')) return run(rules)
-    // A kernel that cannot delete the IPv6 rules of an earlier run has none.
+    // Also delete the IPv6 rules of an earlier run. If the kernel cannot do that, it has no such rules, so retry
+    // without the deletion.
     return (await run(NFT_WITHOUT_IPV6 + rules)) && run(rules)
   }
 

@@ -1,4 +1,6 @@
-/** What the runs of both built-in proxies share: the log, and an end that callers hear of. */
+/**
+ * Logging setup and graceful shutdown, shared by the built-in sidecar and mesh gateway.
+ */
 import {
   type Logger,
   type LogLevel,
@@ -14,9 +16,9 @@ import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { logOutput } from '../log-output.ts'
 
-/** How long connections under way may go on after the signal to stop, unless a flag says otherwise. */
+/** Default for -drain-timeout: how long open connections may continue after the stop signal. */
 export const DRAIN_MS = 10_000
-/** After the catalog knows that a proxy stops, callers need a moment to hear of it: until then it takes connections. */
+/** Time for a proxy's deregistration to propagate to callers. The proxy still accepts connections during this delay. */
 const HEARD_MS = 1_000
 
 function logLevel(flags: Flags): LogLevel {
@@ -27,7 +29,7 @@ function logLevel(flags: Flags): LogLevel {
   return level
 }
 
-/** Makes the log of a proxy, which goes to standard output. @throws FLAG_VALUE */
+/** Creates a proxy's logger, which writes to standard output. @throws FLAG_VALUE */
 export function logOf({ flags, stdout }: CommandContext, component: string): Logger {
   const log = new LogSink({ level: logLevel(flags), write: logOutput(stdout) }).logger(component)
   const failures = limitedLogger(log)
@@ -35,7 +37,7 @@ export function logOf({ flags, stdout }: CommandContext, component: string): Log
   return log
 }
 
-/** Lets callers hear that a proxy stops, then connections under way end. */
+/** Waits for the deregistration to reach callers, then drains open connections. */
 export async function stopped(timeoutMs: number, drain: (timeoutMs: number) => Promise<void>): Promise<void> {
   const heardMs = Math.min(HEARD_MS, timeoutMs)
   await sleep(systemClock, heardMs)

@@ -1,6 +1,6 @@
 /**
- * `hanse connect proxy`: the built-in proxies, a sidecar or the mesh gateway, each a process of its own. Each loads its own
- * code only: a gateway needs no TLS and no HTTP/2.
+ * `hanse connect proxy`: runs a built-in sidecar or mesh gateway as a separate process. Each mode imports only its own
+ * code, because a gateway needs neither TLS nor HTTP/2.
  */
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -8,56 +8,60 @@ import { cliError } from '../errors.ts'
 
 export const command: Command = {
   name: 'connect proxy',
-  help: `With -sidecar-for or -proxy-id: carries the connections of one service, inbound and outbound, over mutual TLS, as
-the agent's catalog, config entries and intentions say.
+  help: `With -sidecar-for or -proxy-id, runs the sidecar for one service. The sidecar proxies inbound and outbound connections over
+mTLS, according to the catalog, config entries and intentions.
 
-With -gateway=mesh: passes TLS connections between datacenters on by the server name they ask for. It reads only
-the first message of a connection and never ends TLS; it holds no key. Its routes come from the server at -http-addr.`,
+With -gateway=mesh, runs a mesh gateway, which routes TLS connections between datacenters by SNI. The gateway reads only the
+ClientHello, never terminates TLS, and holds no private key. It gets its routes from the server at -http-addr.`,
   flags: {
     ...API_FLAGS,
-    gateway: { kind: 'string', value: 'kind', help: 'Kind of gateway: mesh' },
-    'sidecar-for': { kind: 'string', value: 'id', help: 'ID of the service whose registered sidecar this is' },
-    register: { kind: 'bool', help: 'Register the gateway with the agent, and keep it registered' },
-    service: { kind: 'string', value: 'name', help: 'Name to register, default mesh-gateway' },
+    gateway: { kind: 'string', value: 'kind', help: 'Gateway kind; the only value is mesh' },
+    'sidecar-for': { kind: 'string', value: 'id', help: 'Run the registered sidecar of the service with this ID' },
+    register: { kind: 'bool', help: 'Register the gateway with the agent, and re-register it if necessary' },
+    service: {
+      kind: 'string',
+      value: 'name',
+      help: 'Service name to register the gateway under (default: mesh-gateway)',
+    },
     'proxy-id': {
       kind: 'string',
       value: 'id',
-      help: 'ID of the registered sidecar; of a gateway: ID to register, default its name',
+      help: 'Service ID of the registered sidecar, or the ID to register a gateway under (default: its service name)',
     },
     check: {
       kind: 'bool',
-      help: 'Sidecar: only say which settings have no effect on the built-in sidecar; the exit code is 1 when there are some',
+      help: 'Sidecar: list the configured settings that the built-in sidecar ignores, then exit (status 1 if there are any)',
     },
-    'expose-servers': { kind: 'bool', help: 'Carry the traffic between servers of different datacenters' },
+    'expose-servers': { kind: 'bool', help: 'Route server-to-server traffic between datacenters through this gateway' },
     address: {
       kind: 'string',
       value: 'host:port',
-      help: 'LAN address, where its own datacenter reaches it; default 127.0.0.1:8443',
+      help: 'LAN address advertised to the local datacenter (default: 127.0.0.1:8443)',
     },
     'wan-address': {
       kind: 'string',
       value: 'host:port',
-      help: 'Where other datacenters reach it; default the LAN address',
+      help: 'WAN address advertised to other datacenters (default: the LAN address)',
     },
     'bind-address': {
       kind: 'string',
       value: 'host:port',
-      help: 'Where to listen; default the LAN address, and the WAN address where that is one of this machine',
+      help: 'Address to listen on (default: the LAN address, plus the WAN address if it belongs to this host)',
     },
     'drain-timeout': {
       kind: 'string',
       value: 'duration',
-      help: 'How long connections under way may go on after the signal to stop; default 10s',
+      help: 'How long open connections may continue after the stop signal (default: 10s)',
     },
     'refused-grace': {
       kind: 'string',
       value: 'duration',
-      help: 'Sidecar: how long the last rules count when the agent refuses to tell new ones; default 1m',
+      help: 'Sidecar: how long to keep using the last proxy config while the agent denies requests for it (default: 1m)',
     },
     'unreachable-grace': {
       kind: 'string',
       value: 'duration',
-      help: 'Sidecar: how long the last rules count when the agent does not answer; default 24h',
+      help: 'Sidecar: how long to keep using the last proxy config while the agent is unreachable (default: 24h)',
     },
     'log-level': { kind: 'string', value: 'level', help: 'trace, debug, info, warn or error' },
   },
@@ -67,6 +71,8 @@ the first message of a connection and never ends TLS; it holds no key. Its route
     if (flags.has('sidecar-for') || flags.has('proxy-id')) {
       return (await import('./sidecar-run.ts')).runSidecar(context)
     }
-    throw cliError('ARGUMENTS', { message: 'Run a proxy: one of -sidecar-for, -proxy-id and -gateway=mesh is needed' })
+    throw cliError('ARGUMENTS', {
+      message: 'Cannot run a proxy: specify one of -sidecar-for, -proxy-id or -gateway=mesh',
+    })
   },
 }

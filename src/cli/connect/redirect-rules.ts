@@ -1,13 +1,14 @@
 /**
- * The nftables and iptables rules that redirect the TCP traffic of a host or pod to its sidecar. Pure.
+ * Pure functions that render the nftables and iptables rules for redirecting the TCP traffic of a host or pod to its
+ * sidecar.
  *
- * Outbound connections go to the sidecar's outbound port, unless the sidecar itself opens them; inbound connections go to its inbound
- * port. Loopback traffic is left alone. So are established connections: conntrack first sees them in mid-stream and would take them for
- * new ones. Rules are replaced atomically.
+ * Outbound connections go to the sidecar's outbound port, unless the sidecar itself opens them. Inbound connections go
+ * to its inbound port. Loopback traffic is not redirected. Neither are established connections, which conntrack first
+ * sees in mid-stream and would treat as new. Rules are replaced atomically.
  */
 import { isIPv6 } from 'node:net'
 
-/** Ports are numbers, users are names or numbers, networks are IPv4 or IPv6 CIDRs. */
+/** Redirection settings and exclusions. Users are names or UIDs, and networks are IPv4 or IPv6 CIDRs. */
 export interface Redirection {
   readonly inboundPort: number
   readonly outboundPort: number
@@ -20,13 +21,16 @@ export interface Redirection {
   readonly dns?: { readonly address: string; readonly port: number }
 }
 
-/** The treatment of one IP family. `block` resets the connections that `redirect` would redirect, for kernels without NAT for it. */
+/**
+ * How one IP family is handled. `block` resets the connections that `redirect` would redirect, for kernels that lack
+ * NAT for that family.
+ */
 export interface FamilyRules {
   readonly family: 'ip' | 'ip6'
   readonly action: 'redirect' | 'block'
 }
 
-/** The name of the table, and the prefix of iptables chains. */
+/** The nftables table name and the prefix of the iptables chain names. */
 const OURS = 'hanse_redirect'
 const LOOPBACK = { ip: '127.0.0.0/8', ip6: '::1/128' } as const
 const DNS_PORT = 53
@@ -35,14 +39,14 @@ const ESTABLISHED = {
   iptables: '-p tcp ! --syn -j RETURN',
 } as const
 
-/** The input of `nft -f -`: one transaction for all families. */
+/** Renders the input for `nft -f -`, as one transaction for all families. */
 export const nftRules = (wanted: Redirection, families: readonly FamilyRules[]): string =>
   lines(families.flatMap((rules) => [...nftDeletion(rules.family), ...nftTable(wanted, rules)]))
 
 /** The input of `nft -f -` that removes the IPv6 rules. */
 export const NFT_WITHOUT_IPV6 = lines(nftDeletion('ip6'))
 
-/** nft fails to delete a table that does not exist. */
+/** Adds the table before deleting it, because nft fails to delete a table that does not exist. */
 function nftDeletion(family: FamilyRules['family']): readonly string[] {
   return [`add table ${family} ${OURS}`, `delete table ${family} ${OURS}`]
 }
@@ -66,7 +70,7 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
   const outbound = [
     ...except('meta skuid', wanted.withoutUsers),
     ...queries,
-    // A set cannot hold networks that overlap.
+    // One rule per network, because an nftables set cannot contain overlapping networks.
     ...directNetworks(wanted, family).map((network) => `${family} daddr ${network} accept`),
     ...except('tcp dport', withoutOutboundPorts),
   ]
@@ -81,16 +85,19 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
   ]
 }
 
-/** The iptables table of an action, and the rules that jump from its built-in chains to ours, each without `-A` or `-C`. */
+/**
+ * Returns the iptables table for an action and the rules that jump from its built-in chains to Hanse's chains, without
+ * `-A` or `-C`.
+ */
 export function iptablesJumps(action: FamilyRules['action']): { table: string; jumps: readonly string[] } {
   const [table, inbound] = action === 'block' ? ['filter', 'INPUT'] : ['nat', 'PREROUTING']
   return { table, jumps: [`OUTPUT -j ${OURS}_out`, `${inbound} -p tcp -j ${OURS}_in`] }
 }
 
 /**
- * The input of `iptables-restore --noflush` or `ip6tables-restore --noflush`.
+ * Renders the input for `iptables-restore --noflush` or `ip6tables-restore --noflush`.
  *
- * @param jumps - the missing ones of `iptablesJumps()`
+ * @param jumps - the rules from `iptablesJumps()` that are not installed yet
  */
 export function iptablesRules(wanted: Redirection, { family, action }: FamilyRules, jumps: readonly string[]): string {
   const { inboundPort, outboundPort, withoutInboundPorts, withoutOutboundPorts, dns } = wanted
@@ -120,7 +127,8 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
     ...emptyChains(action),
     ...outbound.map((rule) => `-A ${OURS}_out ${rule}`),
     ...inbound.map((rule) => `-A ${OURS}_in ${rule}`),
-    // A host firewall usually accepts what it allows, so that a jump at the end of a filter chain would never be reached.
+    // Insert filter jumps first: a host firewall usually has ACCEPT rules, so a jump at the end of the chain would
+    // never be reached.
     ...jumps.map((jump) => `${isBlocked ? '-I' : '-A'} ${jump}`),
     'COMMIT',
   ])

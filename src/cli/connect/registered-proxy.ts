@@ -1,12 +1,12 @@
 /**
- * Proxies as they are registered: with the agent that is asked, or on a node of its datacenter.
+ * Looks up proxy registrations, either on the local agent or on a node in the catalog.
  */
 import { listOf, mapOf, type Question, segment } from '#client'
 import { ConnectProxyConfig, int, type Kind, map, ServiceAddress, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { cliError } from '../errors.ts'
 
-/** A proxy with what is configured for it, also by config entries. */
+/** A proxy registration, merged with the settings from config entries. */
 export const ProxyService = struct('ProxyService', {
   Kind: string,
   ID: string,
@@ -19,7 +19,7 @@ export const ProxyService = struct('ProxyService', {
 })
 export type ProxyService = ReturnType<typeof ProxyService.of>
 
-/** Asks for what an agent has registered, as far as it tells proxies from each other. */
+/** Lists an agent's services, decoding only the fields that identify a proxy. */
 export const AGENT_SERVICES = {
   path: '/v1/agent/services',
   kind: mapOf(
@@ -33,7 +33,7 @@ export const AGENT_SERVICES = {
 
 type Registered = (typeof AGENT_SERVICES)['kind'] extends Kind<Readonly<Record<string, infer S>>> ? S : never
 
-/** The IDs of the sidecars of a service, of which there is one at least. @throws NO_SIDECAR */
+/** Returns the IDs of a service's sidecars. @throws NO_SIDECAR if it has none */
 export function sidecarsOf(
   service: string,
   registered: Iterable<readonly [id: string, Registered]>,
@@ -45,7 +45,7 @@ export function sidecarsOf(
   return [first, ...others]
 }
 
-/** Which proxy is meant: by its ID, as the sidecar of a service, or as the gateway of a kind. */
+/** Selects a proxy by its ID, by the service that it is the sidecar for, or by gateway kind. */
 export type Wanted =
   | { readonly id: string }
   | { readonly sidecarFor: string }
@@ -78,7 +78,7 @@ async function findOnNode(agent: AgentApi, wanted: Wanted, node: string): Promis
   return { ...found, Datacenter: Node.Datacenter }
 }
 
-/** The ports of a sidecar at which its agent asks the checks of the application. @throws REQUEST_FAILED */
+/** Returns the sidecar ports that expose the application's health checks to the agent. @throws REQUEST_FAILED */
 export async function checkPorts(
   agent: AgentApi,
   { Proxy: { Expose, DestinationServiceID, DestinationServiceName } }: ProxyService,
@@ -86,7 +86,7 @@ export async function checkPorts(
 ): Promise<readonly number[]> {
   if (!Expose.Checks) return []
   const Check = struct('Check', { ServiceID: string, ExposedPort: int })
-  const doing = 'Error looking up the checks of the service'
+  const doing = 'Error looking up the service’s health checks'
   const checks =
     node === undefined
       ? Object.values(await agent.get(doing, { path: '/v1/agent/checks', kind: mapOf(Check) }))

@@ -10,7 +10,10 @@ import { AGENT_SERVICES, sidecarsOf } from './registered-proxy.ts'
 
 const AGENT_RETRY_MS = 1_000
 
-/** Waits for an agent that is not there yet, as one that starts at the same time. @throws NO_SIDECAR */
+/**
+ * Finds the sidecar's ID, retrying while the agent is unavailable, for example because it is still starting. @throws
+ * NO_SIDECAR
+ */
 async function findSidecar(client: HttpClient, serviceId: string, log: Logger, signal: AbortSignal): Promise<string> {
   for (let reason = ''; ; ) {
     try {
@@ -52,10 +55,10 @@ export async function runSidecar(context: CommandContext): Promise<number> {
   return 0
 }
 
-/** Says which settings have no effect on the built-in sidecar. @returns 1 where there are some */
+/** Prints the settings that the built-in sidecar ignores. @returns 1 if there are any */
 async function check(proxyId: string, client: HttpClient, { stdout }: CommandContext): Promise<number> {
   const unsupported = unsupportedSettings(await readRuleset(proxyId, client))
   for (const setting of unsupported) stdout.write(`No effect on the built-in sidecar: ${setting}\n`)
-  if (unsupported.length === 0) stdout.write('The built-in sidecar does all that is configured.\n')
+  if (unsupported.length === 0) stdout.write('The built-in sidecar supports all configured settings.\n')
   return unsupported.length === 0 ? 0 : 1
 }

@@ -1,5 +1,6 @@
 /**
- * `hanse connect status`: the proxies that get their configuration from the servers of a datacenter, and what Envoys refuse.
+ * `hanse connect status`: lists the proxies connected to a datacenter's servers, and the xDS updates that Envoy
+ * rejected (NACK).
  */
 import { visibleText } from '#base'
 import { PROXIES } from '#client'
@@ -29,29 +30,32 @@ function refusals({ Proxies }: ProxiesReply): readonly string[] {
   return (Proxies ?? []).flatMap(({ ID, Node, Refusals }) =>
     (Refusals ?? []).map(
       ({ Kind, Names, Reason }) =>
-        `Envoy "${ID}" on node ${Node} refuses its ${[Kind, (Names ?? []).join(', ')].join(' ').trim()}: ${Reason}`,
+        `Envoy "${ID}" on node ${Node} rejected its ${[Kind, (Names ?? []).join(', ')].join(' ').trim()}: ${Reason}`,
     ),
   )
 }
 
 function pretty(found: ProxiesReply): string {
   const proxies = found.Proxies ?? []
-  const table = proxies.length === 0 ? 'No proxy gets its configuration here.' : columns([HEAD, ...proxies.map(rowOf)])
+  const table =
+    proxies.length === 0
+      ? 'No proxies are connected to this datacenter’s servers.'
+      : columns([HEAD, ...proxies.map(rowOf)])
   const silent = (found.Silent ?? []).map(
-    ({ Node, Reason }) => `Server ${Node} did not say which proxies follow it: ${Reason}`,
+    ({ Node, Reason }) => `Server ${Node} did not report its connected proxies: ${Reason}`,
   )
   return [table, refusals(found).join('\n'), silent.join('\n')].filter((block) => block !== '').join('\n\n')
 }
 
 export const command: Command = {
   name: 'connect status',
-  help: `Lists Envoys and built-in sidecars with the server that each gets its configuration from. When an Envoy does not take a part of it, it goes
-on with what it had before: its reason stands below the table.`,
-  exits: { 1: 'an Envoy refuses its configuration, or a server did not answer' },
+  help: `Lists Envoy proxies and built-in sidecars, with the server that configures each of them. If Envoy rejects an xDS update (NACK),
+it keeps its previous configuration. The table then shows "refused" instead of "taken", and Envoy's error appears below it.`,
+  exits: { 1: 'an Envoy rejected its configuration, or a server did not respond' },
   flags: {
     ...API_FLAGS,
-    service: { kind: 'string', value: 'name', help: 'Only the proxies of this service' },
-    format: { kind: 'string', value: 'pretty or json', help: 'How to show it, default pretty' },
+    service: { kind: 'string', value: 'name', help: 'List only the proxies of this service' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const { flags, print } = context

@@ -1,7 +1,7 @@
 /**
- * Whether a gateway can listen on its WAN address. The address may belong to a load balancer or NAT, or reach this host later:
- * a link without carrier, a floating IP, a tunnel. The kernel is asked by binding, because the list of interfaces omits links
- * that are not running.
+ * Determines whether a gateway can listen on its WAN address. The address may belong to a load balancer or NAT, or may
+ * appear on this host later (a link without carrier, a floating IP, a tunnel). The check is a test bind, because the
+ * interface list omits links that are not running.
  */
 import { once } from 'node:events'
 import { createServer, isIP } from 'node:net'
@@ -22,23 +22,24 @@ async function probe(at: HostPort): Promise<'bound' | 'no-address' | 'failed'> {
   return 'bound'
 }
 
-/** Whether a running interface has the address, and it can be bound: an IPv6 address cannot while it is tentative. */
+/** Whether a running interface has the address and it can be bound. A tentative IPv6 address cannot be bound. */
 export async function isActiveAddress(host: string): Promise<boolean> {
   const isListed = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host))
   return isListed && (await probe({ host, port: 0 })) === 'bound'
 }
 
-/** Whether a listener on `bind` leaves the WAN address without one. A host name is never bound. */
+/** Whether the WAN address needs its own listener in addition to `bind`. A host name is never bound. */
 export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
   const isWildcard = bind.host === '::' || (bind.host === '0.0.0.0' && isIP(wan.host) === 4)
   return isIP(wan.host) !== 0 && !(bind.port === wan.port && (isWildcard || bind.host === wan.host))
 }
 
 /**
- * Decides how Envoy binds the WAN address. Envoy rejects a listener that it cannot bind, so `freebind` is chosen only where the
- * port is free and allowed: behind a load balancer it may be neither.
+ * Decides how Envoy binds the WAN address. Envoy rejects a listener that it cannot bind, so `freebind` is chosen only
+ * if the port is free and permitted. Behind a load balancer it may be neither.
  *
- * @param runsAsThisUser - false where only the bootstrap is printed, and Envoy may lack this process's privileges
+ * @param runsAsThisUser - false if only the bootstrap is printed, in which case Envoy may lack this process's
+ *   privileges
  */
 export async function envoyWanBind(
   lan: HostPort,

@@ -1,5 +1,5 @@
 /**
- * The server that tells an Envoy its configuration: where its gRPC port is, and by whom its certificate must be signed.
+ * Determines the xDS server for an Envoy bootstrap: its gRPC address and the CA that verifies its certificate.
  */
 import { type HostPort, parseHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, clientError, type HttpClientOptions } from '#client'
@@ -19,9 +19,9 @@ interface Port {
 }
 
 /**
- * Finds the server.
+ * Resolves the xDS server from the flags and environment, or by querying the agent.
  *
- * @param http - how the agent itself is asked, whose token, CA and server name count here too
+ * @param http - the HTTP client options, whose token, CA and server name also apply to xDS
  * @throws GRPC_CLOSED, GRPC_WITHOUT_CA, FLAG_VALUE, FILE_UNREADABLE, REQUEST_FAILED
  */
 export async function xdsServer(
@@ -43,7 +43,7 @@ export async function xdsServer(
   return { at, token, tls: { roots, names: [...new Set(names.filter((name) => name !== undefined))] } }
 }
 
-/** The CA that is given for this port alone. */
+/** Returns the CA certificates configured specifically for the gRPC port. */
 function grpcRoots({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): string | undefined {
   const file = flags.string('grpc-ca-file') ?? (env.CONSUL_GRPC_CACERT || undefined)
   const path = flags.string('grpc-ca-path') ?? (env.CONSUL_GRPC_CAPATH || undefined)
@@ -52,7 +52,7 @@ function grpcRoots({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): strin
   return roots
 }
 
-/** "host:port", with https:// before it for TLS, or "unix:///path". */
+/** Parses "host:port", "https://host:port" (TLS) or "unix:///path". */
 function namedPort(text: string, hasRoots: boolean): Port {
   const [, scheme = '', rest = ''] = /^(?:(https?|unix):\/\/)?(.*?)\/*$/.exec(text) ?? []
   if (scheme === 'unix') return { at: rest, secure: false }
@@ -62,7 +62,7 @@ function namedPort(text: string, hasRoots: boolean): Port {
   return { at, secure }
 }
 
-/** The port that the agent says it has open. Where it is asked by TLS, so is that port, if it can be. */
+/** Queries the agent for its gRPC port. Prefers the TLS port if the HTTP address uses HTTPS. */
 async function announcedPort(
   agent: AgentApi,
   { address }: HttpClientOptions,
@@ -75,7 +75,7 @@ async function announcedPort(
   } catch (error) {
     if (!isForbidden(error)) throw error
     warn(
-      `The token may not ask the agent for its gRPC port (agent:read): ${PLAIN_PORT} is taken, -grpc-addr names another`,
+      `The token lacks agent:read, which is needed to look up the gRPC port. Using port ${PLAIN_PORT}; set -grpc-addr to override it`,
     )
     return { at: at(PLAIN_PORT), secure: false }
   }
@@ -85,13 +85,13 @@ async function announcedPort(
   throw cliError('GRPC_CLOSED', {})
 }
 
-/** Whether the agent has refused because of the token. */
+/** Whether the agent denied the request with status 403. */
 function isForbidden(error: unknown): boolean {
   const cause = error instanceof Error ? error.cause : undefined
   return clientError.is(cause, 'API_STATUS') && cause.facts.statusCode === 403
 }
 
-/** The host of the agent's address; one that is asked by a socket is on this machine. */
+/** Returns the host of the agent's address, or loopback for a Unix socket. */
 function hostOf(address: string): string {
   if (address.startsWith('unix://')) return LOOPBACK
   const url = address.includes('://') ? address : `http://${address}`

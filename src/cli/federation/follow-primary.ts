@@ -1,39 +1,42 @@
 /**
- * `hanse federation follow-primary`: decides that a secondary copies a primary that was set up anew, or that it
- * has joined with data of its own.
+ * `hanse federation follow-primary`: confirms that a secondary should replicate from a rebuilt primary, or from a
+ * primary that it joined with existing data.
  */
 import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
-/** With -keep, each object is written in the primary by itself, over whatever distance. */
+/** Long, because with -keep each object is a separate write to the primary, possibly over a slow WAN link. */
 const TIMEOUT_MS = 3_600_000
 
 export const command: Command = {
   name: 'federation follow-primary',
   usage: 'CLUSTER-ID',
-  help: `A secondary whose primary is another cluster than before, or has begun anew, keeps what it has and copies nothing more: the
-primary may have lost its data. To go on with the old data, restore the primary from its snapshot: that is all. To go on with the
-new primary, run this in the secondary, with the ID that \`hanse federation status\` shows: policies, roles, global tokens,
-config entries and certificates are replaced by those of the new primary, and what it does not have is deleted here. Tokens of
-this datacenter alone stay, except those that would be allowed more then, because what denied them something is gone.
+  help: `If the primary datacenter is replaced by another cluster or loses its state, a secondary keeps its data and stops replicating,
+because the primary may have lost data. To continue with the old data, restore the primary from a snapshot; no further step is
+needed. To continue with the new primary, run this command in the secondary with the cluster ID shown by \`hanse federation status\`.
+The new primary's policies, roles, global tokens, config entries and certificates then replace the secondary's, and objects that
+the primary lacks are deleted. Local tokens are kept, except those that would gain permissions because a deny rule was deleted.
 
-A datacenter that has run by itself, or was the primary, and becomes a secondary waits for the same decision. With -keep, what
-it has made goes to the primary before: config entries with intentions, and policies, roles and tokens, whose rights stay
-those of this datacenter. Its management tokens do not: use those of the primary afterwards.
+A standalone datacenter or former primary that becomes a secondary also waits for this command. With -keep, its own objects are
+first written to the primary: config entries, intentions, policies, roles and tokens. Their permissions remain limited to this
+datacenter. Its management tokens are not migrated, so use the primary's management tokens afterwards.
 
-With access control, the token has to be one that this datacenter knows by itself, with operator:write: those that only the primary
-knows do not count before the decision. Or give the recovery token of the server that is asked, which is in the file recovery.token of
-its data directory. With -keep, and without it once that has written something, -primary-token-file names a token that may write in
-the primary.`,
+With ACLs enabled, use a token with operator:write that this datacenter can resolve locally. Tokens known only to the primary are
+not accepted until this command has run. Alternatively, use the recovery token of the server that you call, from the file
+recovery.token in its data directory. -primary-token-file must name a token with write access in the primary if you use -keep, or if
+an earlier run with -keep already wrote objects there.`,
   args: [1, 1],
   flags: {
     ...CLIENT_FLAGS,
-    keep: { kind: 'bool', help: 'Write in the primary, before, what was made here and is missing there' },
+    keep: {
+      kind: 'bool',
+      help: 'First write the objects created in this datacenter to the primary, if they are missing there',
+    },
     'primary-token-file': {
       kind: 'string',
       value: 'file',
-      help: 'File that holds a management token of the primary; default the token for this datacenter',
+      help: 'File containing a management token of the primary (default: the token used for this datacenter)',
     },
   },
   run(context) {
@@ -47,7 +50,7 @@ the primary.`,
         ...body,
         timeoutMs: TIMEOUT_MS,
       })
-      context.print(`The primary of cluster "${cluster}" is copied from now on.`)
+      context.print(`Now replicating from the primary with cluster ID "${cluster}".`)
       return 0
     })
   },

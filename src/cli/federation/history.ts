@@ -1,14 +1,14 @@
 /**
- * What `hanse federation status` shows of the past: how much goes to each datacenter, and what has changed last.
+ * The traffic table and the recent changes table of `hanse federation status`.
  */
 import type { FederationStatus } from '#client'
 import { columns } from '../columns.ts'
 
-/** With -format=json there are all. */
+/** -format=json includes all changes. */
 const MAX_CHANGES_SHOWN = 5
 const KILO = 1_000
 
-/** The traffic that mesh gateways tell of, a row for each datacenter; empty where none tells. */
+/** Renders the traffic reported by mesh gateways, one row per datacenter. Empty if no gateway has reported. */
 export function trafficTable({ Traffic }: FederationStatus): string {
   const rows = Object.entries(Traffic).map(([name, { Connections, SentPerSecond, ReceivedPerSecond }]) => [
     name,
@@ -19,7 +19,7 @@ export function trafficTable({ Traffic }: FederationStatus): string {
   return rows.length === 0 ? '' : columns([['Through Gateways To', 'Connections', 'Sent', 'Received'], ...rows])
 }
 
-/** The last changes, the newest first; empty where there were none. */
+/** Renders the most recent changes, newest first. Empty if there are none. */
 export function changesTable({ Changes }: FederationStatus): string {
   const rows = Changes.slice(0, MAX_CHANGES_SHOWN).map(({ At, Message }) => [At, Message])
   return rows.length === 0 ? '' : columns([['Changed At', 'What'], ...rows])

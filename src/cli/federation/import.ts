@@ -1,8 +1,8 @@
 /**
- * `hanse federation import`: writes what a server of a secondary needs of the federation secret into a directory of
- * configuration.
+ * `hanse federation import`: generates the configuration directory for a secondary's server from the federation secret.
  *
- * The key of the certificate authority signs the server's certificate here and is not written: a server needs it no more.
+ * The CA private key is used to sign the server's certificate but is not written to disk, because the server does not
+ * need it.
  */
 import { join, resolve } from 'node:path'
 import type { LoadedConfig } from '#agent'
@@ -25,11 +25,11 @@ import { CERTIFICATE_FLAGS, certificateContents, DOMAIN_DEFAULT } from '../tls/c
 
 const SECRET_MODE = 0o600
 const PUBLIC_MODE = 0o644
-/** `-config-dir` loads files in the order of their names: settings in files that sort behind this one win. */
+/** `-config-dir` loads files in name order, so settings in files that sort after this one take precedence. */
 const SETTINGS_FILE = 'federation.json'
 const SAID: Readonly<Record<FileOutcome, string>> = { saved: 'Saved', kept: 'Kept', replaced: 'Replaced' }
 
-/** @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and what parseFederationSecret() throws */
+/** @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and the errors of `parseFederationSecret()` */
 function usableSecret(text: string, source: string, datacenter: string): FederationSecret {
   const secret = parseFederationSecret(text, source)
   const [flaw] = secretFlaws(secret, systemClock.wallMs())
@@ -67,7 +67,7 @@ function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): re
   ]
 }
 
-/** The configuration of the server in a directory; undefined where it is not complete yet. */
+/** Loads the server configuration from a directory. Returns undefined if it is not complete yet. */
 async function configOf(directory: string): Promise<LoadedConfig['config'] | undefined> {
   const { loadConfig } = await import('#agent')
   try {
@@ -78,44 +78,47 @@ async function configOf(directory: string): Promise<LoadedConfig['config'] | und
 }
 
 /**
- * Says what becomes of the data of a datacenter that joins; undefined where it has none. Which of them would be lost only the
- * server can say: nobody else may open its store.
+ * Returns a warning if the joining datacenter already has data. Only the server may open its store, so only the server
+ * can report which objects would be lost.
  */
 async function ownDataNote(dataDir: string | undefined): Promise<string | undefined> {
   const { hasServerData } = await import('#agent')
   if (!dataDir || !hasServerData(dataDir)) return undefined
-  return `The data directory "${dataDir}" has data already. Intentions, other config entries, policies and roles that this datacenter has made by itself stay, and nothing is copied from the primary until you decide: \`hanse federation status\` says so once the server runs`
+  return `The data directory "${dataDir}" already contains data. The intentions, other config entries, policies and roles created in this datacenter are kept, and replication from the primary does not start until you confirm it. Once the server is running, see \`hanse federation status\``
 }
 
-/** Warns where a replication token that was set over HTTP, and persisted, takes precedence over the imported one. */
+/**
+ * Returns a warning if a persisted replication token, set through the HTTP API, takes precedence over the imported
+ * token.
+ */
 async function unusedTokenWarning(config: LoadedConfig['config'] | undefined): Promise<string | undefined> {
   if (!config?.dataDir || !config.acl.tokens['replication']) return undefined
   const { AgentTokens } = await import('#agent')
   const options = { dataDir: config.dataDir, persist: config.acl.enableTokenPersistence, configured: config.acl.tokens }
   if (new AgentTokens(options, silentLogger).isConfigured('replication')) return undefined
-  return 'The server will not use the imported replication token: one that was set with `hanse acl set-agent-token replication` takes precedence, also after a restart. Set the new token with that command'
+  return 'The server will not use the imported replication token, because a token set with `hanse acl set-agent-token replication` takes precedence, even after a restart. Set the new token with that command'
 }
 
 export const command: Command = {
   name: 'federation import',
   usage: 'FILE',
-  help: `Reads the federation secret of a primary, as \`hanse federation secret\` or \`kubectl get secret consul-federation --output yaml\`
-wrote it (- for standard input), and writes what a server of another datacenter needs of it into a directory for
-\`hanse agent -config-dir\`: ${SETTINGS_FILE}, the certificate of the CA, and a certificate for the server with its key. Files
-with secrets are readable for their owner only. What is there already is left alone, and named, unless -force is given.
+  help: `Reads the primary's federation secret from FILE (- reads standard input), in the format written by \`hanse federation secret\` or
+\`kubectl get secret consul-federation --output yaml\`. Writes a directory for \`hanse agent -config-dir\` on a secondary's server,
+containing ${SETTINGS_FILE}, the CA certificate, and a server certificate with its key. Files that contain secrets are readable only
+by their owner. Without -force, existing files are reported and not overwritten.
 
-The key of the CA is not kept. Run this on each server of the datacenter, and again with -force when its certificate
-ends; delete the secret afterwards.`,
+The CA private key is not saved. Run this command on each server of the datacenter, and run it again with -force when the server
+certificate expires. Delete the secret afterwards.`,
   args: [1, 1],
   flagsAnywhere: true,
   flags: {
-    dc: { kind: 'string', value: 'name', help: 'Name of the datacenter that joins the federation; required' },
+    dc: { kind: 'string', value: 'name', help: 'Name of the datacenter that joins the federation (required)' },
     'config-dir': {
       kind: 'string',
       value: 'directory',
-      help: 'Directory to write to; default one with the name of the datacenter',
+      help: 'Output directory (default: the datacenter name)',
     },
-    force: { kind: 'bool', help: 'Replace files that are there already' },
+    force: { kind: 'bool', help: 'Overwrite existing files' },
     ...CERTIFICATE_FLAGS,
   },
   async run(context) {
@@ -133,7 +136,7 @@ ends; delete the secret afterwards.`,
     for (const [index, { path }] of files.entries()) print(`==> ${SAID[outcomes[index] ?? 'saved']} ${path}`)
     const config = await configOf(directory)
     const dataDir = config?.dataDir
-    // With settings that were there before it may be a secondary already, whose data are copies.
+    // If the settings file already existed, the datacenter may already be a secondary whose data is replicated.
     const isNew = outcomes.at(-1) === 'saved'
     const warnings = [
       await unusedKeyWarning(dataDir, secret.gossipEncryptionKey),

@@ -1,5 +1,6 @@
 /**
- * `hanse federation secret`: exports what secondaries need, as the Kubernetes manifest that the federation guide passes on.
+ * `hanse federation secret`: exports the data that secondaries need to join, as the Kubernetes Secret manifest used in
+ * the federation guide.
  */
 import { closeSync, fchmodSync, fstatSync, openSync, writeFileSync } from 'node:fs'
 import { messageOf } from '#base'
@@ -9,31 +10,32 @@ import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
 
-const WARNING = `The federation secret holds the key of the certificate authority, the gossip encryption key and, if given, the replication token:
-whoever has it can become a server of the federation. Delete the file once it is imported.`
+const WARNING = `The federation secret contains the CA private key, the gossip encryption key and, if provided, the replication token.
+Anyone who has it can join the federation as a server. Delete the file after you import it.`
 
 export const command: Command = {
   name: 'federation secret',
-  help: `Writes the federation secret of a primary datacenter: the CA certificate and its key, the gossip encryption key, the
-replication token where there is access control, and the addresses of the primary's mesh gateways, as \`kubectl get secret consul-federation --output yaml\` prints it.
+  help: `Writes the federation secret of a primary datacenter, in the format of \`kubectl get secret consul-federation --output yaml\`.
+The secret contains the CA certificate and key, the gossip encryption key, the replication token (if ACLs are enabled), and the
+addresses of the primary's mesh gateways.
 
 ${WARNING}`,
   flags: {
     ...API_FLAGS,
-    ca: { kind: 'string', value: 'file', help: 'Certificate of the CA, default consul-agent-ca.pem' },
-    'ca-key': { kind: 'string', value: 'file', help: 'Its key, default consul-agent-ca-key.pem' },
+    ca: { kind: 'string', value: 'file', help: 'CA certificate (default: consul-agent-ca.pem)' },
+    'ca-key': { kind: 'string', value: 'file', help: 'CA private key (default: consul-agent-ca-key.pem)' },
     'replication-token-file': {
       kind: 'string',
       value: 'file',
-      help: 'Holds the SecretID of the token that secondaries copy policies, roles and tokens with; - for standard input',
+      help: 'File containing the SecretID of the ACL replication token; - reads standard input',
     },
     out: {
       kind: 'string',
       value: 'file',
-      help: 'File to write (mode 0600); default consul-federation-secret.yaml, - for standard output',
+      help: 'Output file, created with mode 0600; - writes to standard output (default: consul-federation-secret.yaml)',
     },
-    name: { kind: 'string', value: 'name', help: 'Name of the Secret, default consul-federation' },
-    namespace: { kind: 'string', value: 'name', help: 'Namespace of the Secret, default consul' },
+    name: { kind: 'string', value: 'name', help: 'Name of the Secret (default: consul-federation)' },
+    namespace: { kind: 'string', value: 'name', help: 'Namespace of the Secret (default: consul)' },
   },
   async run(context) {
     const { flags, env, print, warn, stdout } = context
@@ -61,13 +63,13 @@ ${WARNING}`,
   },
 }
 
-/** @throws FLAG_VALUE for a file without a SecretID; FILE_UNREADABLE */
+/** @throws FLAG_VALUE if the file does not contain a SecretID; FILE_UNREADABLE */
 async function replicationTokenOf(context: CommandContext): Promise<string | undefined> {
   const flag = 'replication-token-file'
   const file = context.flags.string(flag)
   if (file === undefined) return undefined
   const text = (await readText(file === '-' ? file : `@${file}`, context)).trim()
-  // The message does not show the content, which may be a secret all the same.
+  // Do not include the content in the message: even if malformed, it may be a secret.
   if (!/^\S+$/.test(text)) throw cliError('FLAG_VALUE', { flag, value: file, wanted: 'a file with one SecretID' })
   return text
 }
@@ -76,7 +78,7 @@ function write(path: string, text: string): void {
   try {
     const file = openSync(path, 'w', 0o600)
     try {
-      // A file that existed has kept its mode. It is empty at this point, so nothing was ever readable for others.
+      // open() does not change the mode of an existing file. The file is still empty, so the secret is never exposed.
       if (fstatSync(file).isFile()) fchmodSync(file, 0o600)
       writeFileSync(file, text)
     } finally {

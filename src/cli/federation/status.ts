@@ -1,6 +1,6 @@
 /**
- * `hanse federation status`: each datacenter's gateways, gossip, RPC and replication, since when, when
- * certificates end, and what is wrong.
+ * `hanse federation status`: shows the mesh gateway, gossip, RPC and replication state of each datacenter, certificate
+ * expiry, and detected problems.
  */
 import { type CertificateStatus, type DatacenterStatus, FEDERATION_STATUS, type FederationStatus } from '#client'
 import { goJson } from '#codec'
@@ -14,7 +14,7 @@ import { changesTable, trafficTable } from './history.ts'
 const DOING = 'Error querying federation status'
 const JSON_INDENT = '    '
 const NOTHING = '-'
-/** Leafs are many, and renewed by themselves: the table has those that end first. */
+/** Leaf certificates are numerous and renew automatically, so the table shows only those that expire first. */
 const MAX_LEAFS_SHOWN = 3
 
 const orNothing = (text: string): string => (text === '' ? NOTHING : text)
@@ -62,7 +62,7 @@ function gateways({ Datacenters }: FederationStatus): string {
       orNothing(LastError),
     ]),
   )
-  if (rows.length === 0) return 'No mesh gateway is known.'
+  if (rows.length === 0) return 'No mesh gateways are known.'
   return columns([['Datacenter', 'Gateway', 'Health', 'Known From', 'Last Error'], ...rows])
 }
 
@@ -75,7 +75,7 @@ function replications({ Datacenters }: FederationStatus): string {
       String(Index),
       orNothing(LastSuccess),
       seconds(LagSeconds),
-      // An error that a later round has put right would only mislead.
+      // Hide an error that a later replication round has resolved.
       Running && LagSeconds === 0 ? NOTHING : orNothing(LastError),
     ]),
   )
@@ -84,7 +84,7 @@ function replications({ Datacenters }: FederationStatus): string {
 }
 
 function endsIn({ RemainingSeconds, State }: CertificateStatus): string {
-  if (State === 'expired') return `ended ${lengthOf(-RemainingSeconds)} ago`
+  if (State === 'expired') return `expired ${lengthOf(-RemainingSeconds)} ago`
   return `${lengthOf(RemainingSeconds)}${State === 'soon' ? ' (soon)' : ''}`
 }
 
@@ -100,7 +100,7 @@ function certificates({ Certificates }: FederationStatus): string {
   ])
   const table = columns([['Certificate', 'Name', 'Ends In', 'Ends'], ...rows])
   const hidden = Certificates.length - shown.length
-  return hidden === 0 ? table : `${table}\nLeafs that end later: ${hidden}`
+  return hidden === 0 ? table : `${table}\nLeaf certificates that expire later: ${hidden}`
 }
 
 interface NamedProblem {
@@ -117,7 +117,7 @@ function problemsOf(status: FederationStatus): readonly NamedProblem[] {
   )
 }
 
-/** Errors of connections stand in the table only; here is what a person should do something about. */
+/** Renders the problems that need operator action. Connection errors appear only in the gateway table. */
 function problems(found: readonly NamedProblem[]): string {
   if (found.length === 0) return ''
   const texts = found.map(({ where, code, message, hint }) => {
@@ -132,7 +132,7 @@ function rpcErrors({ Datacenters }: FederationStatus): string {
   return failing
     .map(({ Name, RPC }) => {
       const since = RPC.Since === '' ? '' : ` since ${RPC.Since}`
-      return `RPC to ${Name} fails${since}: ${RPC.LastError}`
+      return `RPC to ${Name} failing${since}: ${RPC.LastError}`
     })
     .join('\n')
 }
@@ -161,12 +161,12 @@ function isSound(status: FederationStatus): boolean {
 
 export const command: Command = {
   name: 'federation status',
-  help: `Shows each datacenter of the federation as the agent sees it, what goes there through the mesh gateways, when the
-certificates of its own datacenter end, what has changed last, and what is wrong: which setting, what to change. Ends with status 1 when a datacenter is degraded or unreachable, or there
-is a problem.`,
+  help: `Shows the agent's view of each datacenter in the federation, the traffic through the mesh gateways, the expiry of the local
+datacenter's certificates, and recent changes. For each problem, names the setting involved and how to fix it. Exits with status 1 if
+a datacenter is degraded or unreachable, or if there is any problem.`,
   flags: {
     ...CLIENT_FLAGS,
-    format: { kind: 'string', value: 'pretty or json', help: 'How to show it, default pretty' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const { flags, print } = context

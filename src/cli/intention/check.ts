@@ -1,5 +1,5 @@
 /**
- * `hanse intention check`: whether a service may connect to another.
+ * `hanse intention check`: checks whether intentions allow one service to connect to another.
  */
 import { IntentionCheckResponse } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -14,13 +14,13 @@ export const command: Command = {
   name: 'intention check',
   usage: 'SOURCE DESTINATION',
   args: [0, 2],
-  exits: { 1: 'the calls are denied' },
+  exits: { 1: 'the connection is denied' },
   flags: {
     ...API_FLAGS,
     'source-datacenter': {
       kind: 'string',
       value: 'name',
-      help: 'Where SOURCE calls from (default: the datacenter that is asked)',
+      help: 'Datacenter of SOURCE (default: the queried datacenter)',
     },
   },
   run(context) {

@@ -1,5 +1,5 @@
 /**
- * `hanse intention create`: says whether a service may call another, from flags or from files.
+ * `hanse intention create`: creates intentions from arguments or from files.
  */
 import { INTENTIONS } from '#client'
 import { Intention } from '#codec'
@@ -11,7 +11,7 @@ import { cliError } from '../errors.ts'
 import { inPrimary } from '../overwrite.ts'
 import { EXACT_PATH, inWords, requireCallerDatacenters, SOURCE_DATACENTER, sourceAndDestination } from './names.ts'
 
-/** @throws ARGUMENTS where both or contradicting flags are given */
+/** @throws ARGUMENTS if both -allow and -deny are set */
 function actionOf(flags: Flags): string {
   if (flags.bool('allow') && flags.bool('deny')) {
     throw cliError('ARGUMENTS', { message: 'Only one of -allow or -deny may be specified' })
@@ -19,7 +19,7 @@ function actionOf(flags: Flags): string {
   return flags.bool('deny') ? 'deny' : 'allow'
 }
 
-/** @throws ARGUMENTS, FLAG_VALUE; REQUEST_FAILED for a file that holds no intention */
+/** @throws ARGUMENTS, FLAG_VALUE; REQUEST_FAILED if a file does not contain an intention */
 async function intentionsOf(context: CommandContext): Promise<readonly Intention[]> {
   const { flags, args } = context
   const shared = {
@@ -33,9 +33,11 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
     return [Intention.of({ ...shared, SourceName: source, SourceDatacenter, DestinationName: destination })]
   }
   if (SourceDatacenter !== '') {
-    throw cliError('ARGUMENTS', { message: 'Create intentions: with -file, write SourceDatacenter into the files' })
+    throw cliError('ARGUMENTS', {
+      message: 'Cannot use -source-datacenter with -file: set SourceDatacenter in the files instead',
+    })
   }
-  if (args.length === 0) throw cliError('ARGUMENTS', { message: 'Create intentions: -file needs a FILE' })
+  if (args.length === 0) throw cliError('ARGUMENTS', { message: '-file requires at least one FILE argument' })
   const intentions: Intention[] = []
   for (const file of args) {
     const doing = `Error reading intention from "${file}"`
@@ -43,14 +45,14 @@ async function intentionsOf(context: CommandContext): Promise<readonly Intention
     try {
       intentions.push(Intention.fromJson(text, '', { unknownKeys: 'refuse' }))
     } catch (error) {
-      const reason = error instanceof Error ? error.message : 'it is no intention'
+      const reason = error instanceof Error ? error.message : 'not a valid intention'
       throw cliError('REQUEST_FAILED', { doing, reason, hint: '' }, error)
     }
   }
   return intentions
 }
 
-/** What is written: nothing that the server decides. */
+/** Returns the request body, without the fields that the server sets. */
 function bodyOf(intention: Intention): object {
   const { SourceName, SourceDatacenter, DestinationName, SourceType, Action, Meta, Description, Permissions } =
     intention
@@ -59,12 +61,16 @@ function bodyOf(intention: Intention): object {
 }
 
 /**
- * Replaces an intention between the same services, if there is one. Nothing of it is kept, so it may have changed meanwhile.
- * It is looked for in the primary, because the copy of a secondary may not have it yet.
+ * Replaces the intention between the same services, if one exists. No old field is preserved, so no check-and-set is
+ * needed. The lookup goes to the primary, because a secondary may not have replicated the intention yet.
  */
 async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<boolean> {
   const { SourceName, SourceDatacenter, DestinationName } = intention
-  const known = await agent.get(`${doing}: looking for the one to replace`, INTENTIONS, await inPrimary(agent))
+  const known = await agent.get(
+    `${doing}: failed to look up the intention to replace`,
+    INTENTIONS,
+    await inPrimary(agent),
+  )
   const old = known.find(
     (each) =>
       each.SourceName === SourceName &&
@@ -86,16 +92,16 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
 export const command: Command = {
   name: 'intention create',
   usage: 'SOURCE DESTINATION',
-  help: 'Creates an intention: whether SOURCE may call DESTINATION. "*" is every service. With -file: those of files.',
+  help: 'Creates an intention that allows or denies calls from SOURCE to DESTINATION. "*" matches all services. With -file, reads the intentions from files.',
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
     ...SOURCE_DATACENTER,
     allow: { kind: 'bool', help: 'Allow the calls (default)' },
     deny: { kind: 'bool', help: 'Deny the calls' },
-    file: { kind: 'bool', help: 'The arguments are files (JSON or HCL), one intention each' },
-    meta: { kind: 'list', value: 'key=value', help: 'Metadata; may be given several times' },
-    replace: { kind: 'bool', help: 'Replace the intention that is there' },
+    file: { kind: 'bool', help: 'Treat the arguments as JSON or HCL files, each containing one intention' },
+    meta: { kind: 'list', value: 'key=value', help: 'Metadata; repeatable' },
+    replace: { kind: 'bool', help: 'Replace an existing intention with the same source and destination' },
   },
   async run(context) {
     const { flags, print } = context

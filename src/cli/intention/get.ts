@@ -11,7 +11,7 @@ import { decisionOf, findIntention, SOURCE_DATACENTER } from './names.ts'
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
 
-/** "Monday, 23-Nov-26 08:39:20 UTC", as RFC 850 has it. */
+/** Formats a time as in RFC 850: "Monday, 23-Nov-26 08:39:20 UTC". */
 function rfc850(rfc3339: string): string {
   const at = new Date(rfc3339)
   const two = (value: number) => String(value % 100).padStart(2, '0')
@@ -39,7 +39,7 @@ function rowsOf(intention: Intention): string[][] {
 export const command: Command = {
   name: 'intention get',
   usage: 'SOURCE DESTINATION',
-  help: 'Shows the intention of a source and a destination, or the one with an ID.',
+  help: 'Shows an intention, identified by its source and destination or by its ID.',
   args: [1, 2],
   flags: { ...API_FLAGS, ...SOURCE_DATACENTER },
   run(context) {

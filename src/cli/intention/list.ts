@@ -1,5 +1,5 @@
 /**
- * `hanse intention list`: all intentions, the most precise first.
+ * `hanse intention list`: lists all intentions in order of precedence.
  */
 import { INTENTIONS } from '#client'
 import { withAgent } from '../agent-api.ts'

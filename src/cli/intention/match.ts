@@ -1,5 +1,5 @@
 /**
- * `hanse intention match`: the intentions that say something of a service, in the order in which they are asked.
+ * `hanse intention match`: lists the intentions that match a service, in evaluation order.
  */
 import { listOf, mapOf } from '#client'
 import { Intention } from '#codec'
@@ -17,8 +17,8 @@ export const command: Command = {
   args: [1, 1],
   flags: {
     ...API_FLAGS,
-    destination: { kind: 'bool', help: 'Intentions that say who may call the service (default)' },
-    source: { kind: 'bool', help: 'Intentions that say whom the service may call' },
+    destination: { kind: 'bool', help: 'Match intentions whose destination is the service (default)' },
+    source: { kind: 'bool', help: 'Match intentions whose source is the service' },
   },
   run(context) {
     const { flags, args, print } = context

@@ -1,5 +1,5 @@
 /**
- * `hanse k8s check`: whether a datacenter in Kubernetes works, to the last pod of its applications.
+ * `hanse k8s check`: checks a datacenter on Kubernetes end to end, including every application pod.
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
@@ -7,12 +7,13 @@ import { CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s check',
-  help: `Looks at all that \`hanse k8s status\` does, and at each pod in the mesh: whether its Envoy follows a server and takes what it is
-told, whether it is the one that new pods get, and which pods ask to be in the mesh and are not. Says what to do about each.`,
-  exits: { 1: 'something is wrong' },
+  help: `Runs the checks of \`hanse k8s status\`, then checks each pod in the mesh: whether its Envoy is connected to a server, accepts
+its xDS configuration, and matches the sidecar that new pods get. Also finds pods that request injection but have no sidecar.
+Suggests a fix for each problem.`,
+  exits: { 1: 'a problem was found' },
   flags: {
     ...CLUSTER_FLAGS,
-    release: { kind: 'string', value: 'name', help: 'Name of the release, where its namespace has several' },
+    release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
   },
   async run(context) {
     const { clusterStatus } = await import('#kubernetes')

@@ -1,5 +1,5 @@
 /**
- * `hanse k8s federate`: two clusters become one federation, in one command.
+ * `hanse k8s federate`: federates two Kubernetes clusters with a single command.
  */
 import { systemClock, systemRandom } from '#base'
 import type { Command, CommandContext } from '../command.ts'
@@ -22,19 +22,23 @@ async function sideOf(context: CommandContext, side: 'primary' | 'secondary', da
 
 export const command: Command = {
   name: 'k8s federate',
-  help: `Installs the chart in both clusters, hands the federation secret from the primary to the secondary (through memory, never
-through a file), and waits until each datacenter reads the other. Can be run again, and goes on where it broke off.
-A release that exists keeps its values, and with them the names of its objects. What federation needs is laid over them, then the
-files and \`-set\` of this run. A datacenter that becomes a secondary takes the authority and the gossip key of the primary.`,
+  help: `Installs the Helm chart in both clusters, copies the federation secret from the primary to the secondary (in memory, never through
+a file), and waits until each datacenter can query the other. If the command is interrupted, run it again to resume.
+An existing release keeps its values, and therefore its object names. The values required for federation are applied on top, followed
+by the values files and \`-set\` flags. A datacenter that becomes a secondary adopts the primary's CA and gossip key.`,
   flags: {
-    'primary-context': { kind: 'string', value: 'name', help: 'Context of the primary cluster (required)' },
-    'secondary-context': { kind: 'string', value: 'name', help: 'Context of the other cluster (required)' },
-    'primary-datacenter': { kind: 'string', value: 'name', help: 'Name of the primary datacenter, default dc1' },
-    'secondary-datacenter': { kind: 'string', value: 'name', help: 'Name of the other, default dc2' },
-    'primary-values': { kind: 'list', value: 'file', help: 'Further values for the primary' },
-    'secondary-values': { kind: 'list', value: 'file', help: 'Further values for the other cluster' },
-    set: { kind: 'list', value: 'key=value', help: 'A value for both, as of helm; may be given several times' },
-    chart: { kind: 'string', value: 'folder', help: 'Chart, default the one of this program' },
+    'primary-context': { kind: 'string', value: 'name', help: 'kubeconfig context of the primary cluster (required)' },
+    'secondary-context': {
+      kind: 'string',
+      value: 'name',
+      help: 'kubeconfig context of the secondary cluster (required)',
+    },
+    'primary-datacenter': { kind: 'string', value: 'name', help: 'Name of the primary datacenter (default: dc1)' },
+    'secondary-datacenter': { kind: 'string', value: 'name', help: 'Name of the secondary datacenter (default: dc2)' },
+    'primary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the primary' },
+    'secondary-values': { kind: 'list', value: 'file', help: 'Additional Helm values file for the secondary' },
+    set: { kind: 'list', value: 'key=value', help: 'Helm value for both clusters, as with helm --set; repeatable' },
+    chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
     ...(namespace && { namespace }),
     ...(release && { release }),
   },

@@ -1,5 +1,5 @@
 /**
- * `hanse k8s preflight`: what would keep an installation from working, before anything is installed.
+ * `hanse k8s preflight`: finds problems that would break an installation, before anything is installed.
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
@@ -7,14 +7,14 @@ import { CHART, CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s preflight',
-  help: `Checks values files as the chart would, and the cluster: its version, storage, your permissions, and in a secondary the
-federation secret and the URL of the Kubernetes API. Warns of an upgrade that turns access control, TLS or the encryption of gossip
-off. Changes nothing. Ends with status 1 when something is wrong.`,
+  help: `Validates values files as the Helm chart would, then checks the cluster's version and storage and your RBAC permissions. For a
+secondary, also checks the federation secret and the Kubernetes API URL. Warns if an upgrade would disable ACLs, TLS or gossip
+encryption. Makes no changes. Exits with status 1 if it finds a problem.`,
   flags: {
     ...CLUSTER_FLAGS,
-    f: { kind: 'list', value: 'file', help: 'Values file; may be given several times' },
-    chart: { kind: 'string', value: 'folder', help: 'Chart, default the one of this program' },
-    offline: { kind: 'bool', help: 'Check the values alone, without a cluster' },
+    f: { kind: 'list', value: 'file', help: 'Helm values file; repeatable' },
+    chart: { kind: 'string', value: 'directory', help: 'Path of the Helm chart (default: the bundled chart)' },
+    offline: { kind: 'bool', help: 'Validate only the values, without contacting a cluster' },
   },
   async run(context) {
     const { flags, print } = context

@@ -1,5 +1,6 @@
 /**
- * `hanse k8s redirector`: leads the connections of a node's pods to their proxies. The chart starts it where pods may not do so.
+ * `hanse k8s redirector`: a node agent that redirects pod traffic to sidecars, for clusters in which pods lack the
+ * privileges to do so.
  */
 import { LogSink, messageOf, outliveFailures, parseLogLevel } from '#base'
 import { type Command, parseFlags } from '../command.ts'
@@ -9,19 +10,23 @@ import { logOutput } from '../log-output.ts'
 
 export const command: Command = {
   name: 'k8s redirector',
-  help: `Leads the connections of injected pods to their proxies, for clusters that allow pods no rights for that
-(\`connectInject.cni.enabled\`). The chart starts it on each node, with rights over the node's processes and networks.`,
+  help: `Redirects the traffic of injected pods to their sidecars, for clusters that do not grant pods the necessary privileges
+(\`connectInject.cni.enabled\`). The Helm chart runs it on every node, with access to the node's processes and network namespaces.`,
   flags: {
-    node: { kind: 'string', value: 'name', help: 'The node of Kubernetes that it runs on (required)' },
-    address: { kind: 'string', value: 'address', help: 'Where the pods of the node reach it (required)' },
-    port: { kind: 'number', value: 'port', help: 'Its port (required)' },
+    node: { kind: 'string', value: 'name', help: 'Name of the Kubernetes node that the redirector runs on (required)' },
+    address: {
+      kind: 'string',
+      value: 'address',
+      help: 'Address at which the node’s pods reach the redirector (required)',
+    },
+    port: { kind: 'number', value: 'port', help: 'Port to listen on (required)' },
     'log-level': { kind: 'string', value: 'level', help: 'trace, debug, info, warn or error' },
   },
   async run(context) {
     const { flags, stdout, signal } = context
     const [node, host, port] = [flags.string('node'), flags.string('address'), flags.number('port')]
     if (node === undefined || host === undefined || port === undefined) {
-      throw cliError('ARGUMENTS', { message: 'Run the redirector: -node, -address and -port are needed' })
+      throw cliError('ARGUMENTS', { message: 'Cannot run the redirector: -node, -address and -port are required' })
     }
     const level = parseLogLevel(flags.string('log-level') ?? 'info') ?? 'info'
     const { inClusterApi, podNetwork, runRedirector } = await import('#kubernetes')

@@ -1,5 +1,5 @@
 /**
- * `hanse k8s status`: how a datacenter in Kubernetes stands, and what to do.
+ * `hanse k8s status`: shows the status of a datacenter on Kubernetes and suggests fixes for its problems.
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
@@ -7,11 +7,11 @@ import { CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s status',
-  help: `Shows the pods, what the controller could not make right, config entries that are not in the primary, and what the servers
-find wrong between datacenters, each with what to do. Ends with status 1 when something is wrong.`,
+  help: `Shows the pods, resources that the controller failed to reconcile, config entries that are not synced to the primary, and
+federation problems reported by the servers, each with a suggested fix. Exits with status 1 if there is a problem.`,
   flags: {
     ...CLUSTER_FLAGS,
-    release: { kind: 'string', value: 'name', help: 'Name of the release, where its namespace has several' },
+    release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
   },
   async run(context) {
     const { clusterStatus } = await import('#kubernetes')

@@ -1,5 +1,5 @@
 /**
- * `hanse k8s troubleshoot`: why a pod can or cannot call a service.
+ * `hanse k8s troubleshoot`: diagnoses whether a pod can call a service, and why.
  */
 import { CALL_DIAGNOSIS } from '#client'
 import type { Command } from '../command.ts'
@@ -9,18 +9,18 @@ import { diagnosisStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
 export const command: Command = {
   name: 'k8s troubleshoot',
   usage: 'POD SERVICE',
-  help: `Follows a call from a pod to a service through the mesh, as the servers know it, and says what keeps it from working: see
-\`hanse troubleshoot call\`. The pod is named as namespace/name, or as name in the namespace "default".`,
+  help: `Traces a call from a pod to a service through the mesh, using the servers' state, and reports what prevents it from working. See
+\`hanse troubleshoot call\`. Specify POD as namespace/name, or as name for the "default" namespace.`,
   args: [2, 2],
   flagsAnywhere: true,
-  exits: { 1: 'the call fails', 2: 'nothing is seen that is broken, but not all can be seen' },
+  exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
   flags: {
     ...CLUSTER_FLAGS,
-    release: { kind: 'string', value: 'name', help: 'Name of the release, where its namespace has several' },
+    release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },
     datacenter: {
       kind: 'string',
       value: 'name',
-      help: 'Datacenter of the called service, default where the upstream of the pod leads',
+      help: 'Datacenter of the destination service (default: the datacenter of the pod’s upstream)',
     },
   },
   async run(context) {

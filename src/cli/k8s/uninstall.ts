@@ -1,5 +1,5 @@
 /**
- * `hanse k8s uninstall`: takes a release out of a cluster.
+ * `hanse k8s uninstall`: uninstalls a Helm release from a cluster.
  */
 import type { Command } from '../command.ts'
 import { CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
@@ -8,7 +8,7 @@ export const command: Command = {
   name: 'k8s uninstall',
   flags: {
     ...CLUSTER_FLAGS,
-    'delete-data': { kind: 'bool', help: 'Also delete its volumes and Secrets, for good' },
+    'delete-data': { kind: 'bool', help: 'Also permanently delete the release’s volumes and Secrets' },
   },
   async run(context) {
     const { flags, print } = context

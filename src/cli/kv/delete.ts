@@ -1,5 +1,5 @@
 /**
- * `hanse kv delete`: removes a key, on a condition if wanted, or everything below a prefix.
+ * `hanse kv delete`: deletes a key, optionally with check-and-set, or all keys with a prefix.
  */
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -10,13 +10,13 @@ import { keyOf, kvPath, wasDone } from './entries.ts'
 export const command: Command = {
   name: 'kv delete',
   usage: 'KEY or PREFIX',
-  help: 'Removes a key; with -recurse all keys that begin with a prefix, and all there are where it is empty.',
+  help: 'Deletes a key. With -recurse, deletes all keys with the prefix; an empty prefix deletes every key.',
   args: [0, 1],
   flags: {
     ...API_FLAGS,
-    cas: { kind: 'bool', help: 'Remove only if the entry has -modify-index still' },
-    'modify-index': { kind: 'number', value: 'index', help: 'For -cas' },
-    recurse: { kind: 'bool', help: 'Remove all keys that begin with the prefix' },
+    cas: { kind: 'bool', help: 'Check-and-set: delete only if the entry’s index still equals -modify-index' },
+    'modify-index': { kind: 'number', value: 'index', help: 'Expected index for -cas' },
+    recurse: { kind: 'bool', help: 'Delete all keys with the prefix' },
   },
   run(context) {
     const { flags, args, print, warn } = context
@@ -24,13 +24,13 @@ export const command: Command = {
     const recurse = flags.bool('recurse')
     const cas = flags.bool('cas') ? flags.number('modify-index') : undefined
     if (key === '' && !(recurse && args.length === 1)) {
-      throw cliError('ARGUMENTS', { message: 'Delete: no key is given; everything: -recurse ""' })
+      throw cliError('ARGUMENTS', { message: 'No key specified. To delete all keys, use -recurse ""' })
     }
     if (flags.bool('cas') && recurse) {
-      throw cliError('ARGUMENTS', { message: `Delete "${key}": only one of -cas, -recurse` })
+      throw cliError('ARGUMENTS', { message: `Cannot delete "${key}": -cas and -recurse are mutually exclusive` })
     }
     if (flags.bool('cas') && cas === undefined) {
-      throw cliError('ARGUMENTS', { message: `Delete "${key}": -cas needs the index: -modify-index=<index>` })
+      throw cliError('ARGUMENTS', { message: `Cannot delete "${key}": -cas requires -modify-index=<index>` })
     }
     return withAgent(context, async (agent) => {
       const doing = recurse ? `Error! Did not delete prefix ${key}` : `Error deleting key ${key}`

@@ -1,5 +1,5 @@
 /**
- * Entries of the key/value store as commands ask for them: keys in paths, what is there, what was done.
+ * Helpers shared by the `hanse kv` commands: key paths, reading entries, and the result of a conditional write.
  */
 import { type ApiAnswer, listOf, type Query, type Question, segment } from '#client'
 import { DirEntry } from '#codec'
@@ -7,27 +7,27 @@ import type { AgentApi } from '../agent-api.ts'
 
 export const KV_DOING = 'Error querying Consul agent'
 
-/** Keys never begin with a slash, though people write them so. */
+/** Strips a leading slash, which users often type but keys never have. */
 export function keyOf(word: string): string {
   return word.startsWith('/') ? word.slice(1) : word
 }
 
-/** A key is part of the path as it is, slashes included. */
+/** Returns the API path of a key. Slashes in the key are not escaped. */
 export function kvPath(key: string): string {
   return `/v1/kv/${key.split('/').map(segment).join('/')}`
 }
 
 const Entries = listOf(DirEntry)
 
-/** Asks for the entry of a key, or with `recurse` for all whose keys begin with it. */
+/** Builds the request for a key's entry, or, with `recurse`, for all entries with that prefix. */
 export const entriesAt = (key: string): Question<readonly DirEntry[]> => ({ path: kvPath(key), kind: Entries })
 
-/** The entry of a key, or all whose keys begin with it; none where there are none. @throws REQUEST_FAILED */
+/** Reads a key's entry or all entries with a prefix. Returns an empty list if none exist. @throws REQUEST_FAILED */
 export async function findEntries(agent: AgentApi, key: string, query: Query): Promise<readonly DirEntry[]> {
   return (await agent.find(KV_DOING, entriesAt(key), query)) ?? []
 }
 
-/** Whether the server did what a condition was put to: it answers `true` or `false`. */
+/** Whether a conditional write succeeded. The response body is `true` or `false`. */
 export function wasDone(answer: ApiAnswer): boolean {
   return answer.body.toString('utf8').trim() === 'true'
 }

@@ -1,5 +1,5 @@
 /**
- * `hanse kv export`: entries as the JSON that `hanse kv import` reads.
+ * `hanse kv export`: prints entries in the JSON format that `hanse kv import` reads.
  */
 import { goJson } from '#codec'
 import { withAgent } from '../agent-api.ts'
@@ -10,7 +10,7 @@ import { findEntries, keyOf } from './entries.ts'
 export const command: Command = {
   name: 'kv export',
   usage: '[PREFIX]',
-  help: 'Writes all entries whose keys begin with a prefix, or all there are, as the JSON that `hanse kv import` reads.',
+  help: 'Prints all entries, or those with the given key prefix, in the JSON format that `hanse kv import` reads.',
   args: [0, 1],
   flags: API_FLAGS,
   run(context) {

@@ -1,5 +1,5 @@
 /**
- * `hanse kv get`: a value as it is, all entries below a prefix, or only their keys.
+ * `hanse kv get`: prints a raw value, all entries with a prefix, or only their keys.
  */
 import { listOf, type Query } from '#client'
 import { type DirEntry, string } from '#codec'
@@ -20,7 +20,7 @@ async function printKeys(agent: AgentApi, key: string, query: Query, context: Co
   return 0
 }
 
-/** Bytes stay bytes: a value may be anything. */
+/** Returns bytes, not text, because a value may be binary. */
 function shownValue({ Value }: DirEntry, base64: boolean): Buffer {
   const bytes = Value ?? NO_BYTES
   return base64 ? Buffer.from(bytes.toString('base64')) : bytes
@@ -71,16 +71,20 @@ async function printOne(agent: AgentApi, key: string, query: Query, context: Com
 export const command: Command = {
   name: 'kv get',
   usage: '[KEY or PREFIX]',
-  help: 'Prints the value of a key; with -recurse all entries whose keys begin with a prefix, with -keys only their keys.',
+  help: 'Prints the value of a key. With -recurse, prints all entries with the prefix. With -keys, prints only their keys.',
   args: [0, 1],
   flags: {
     ...API_FLAGS,
     base64: { kind: 'bool', help: 'Print values in base64' },
-    consistent: { kind: 'bool', help: 'Only the leader may answer' },
-    detailed: { kind: 'bool', help: 'Show indexes, flags and session too' },
-    keys: { kind: 'bool', help: 'Only the keys that begin with the prefix' },
-    recurse: { kind: 'bool', help: 'All entries whose keys begin with the prefix' },
-    separator: { kind: 'string', value: 'text', help: 'With -keys: end keys behind its first occurrence, default "/"' },
+    consistent: { kind: 'bool', help: 'Use a consistent read, which only the leader serves' },
+    detailed: { kind: 'bool', help: 'Also show the indexes, flags and session' },
+    keys: { kind: 'bool', help: 'Print only the keys with the prefix' },
+    recurse: { kind: 'bool', help: 'Print all entries with the prefix' },
+    separator: {
+      kind: 'string',
+      value: 'text',
+      help: 'With -keys: truncate each key after the first separator that follows the prefix (default: "/")',
+    },
   },
   run(context) {
     const { flags, args } = context

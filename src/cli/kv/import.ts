@@ -14,12 +14,12 @@ import { keyOf, kvPath } from './entries.ts'
 const Exported = struct('entry', { key: string, flags: uint64, value: bytes })
 const Entries = list(Exported)
 
-/** @throws REQUEST_FAILED when the text is not what `kv export` writes */
+/** @throws REQUEST_FAILED if the text is not in the format of `kv export` */
 function parse(text: string): readonly ReturnType<typeof Exported.of>[] {
   try {
     return Entries.fromJson(parseGoJson(text, Number.POSITIVE_INFINITY), '', { unknownKeys: 'skip' }) ?? []
   } catch (error) {
-    const hint = 'a list as `hanse kv export` writes it: [{"key": …, "flags": 0, "value": base64}]'
+    const hint = 'expected a list in the format of `hanse kv export`: [{"key": …, "flags": 0, "value": base64}]'
     throw cliError('REQUEST_FAILED', { doing: 'Cannot unmarshal data', reason: messageOf(error), hint }, error)
   }
 }
@@ -32,11 +32,11 @@ function below(prefix: string, key: string): string {
 export const command: Command = {
   name: 'kv import',
   usage: 'DATA',
-  help: 'Writes the entries of an export. DATA is the JSON itself, @FILE for that of a file, or - for standard input.',
+  help: 'Imports entries exported by `hanse kv export`. DATA is the JSON itself, @FILE to read a file, or - to read standard input.',
   args: [1, 1],
   flags: {
     ...API_FLAGS,
-    prefix: { kind: 'string', value: 'prefix', help: 'Put the keys below this one' },
+    prefix: { kind: 'string', value: 'prefix', help: 'Prefix to add to every imported key' },
   },
   async run(context) {
     const { flags, args, print } = context

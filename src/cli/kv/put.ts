@@ -1,5 +1,5 @@
 /**
- * `hanse kv put`: sets an entry; on a condition (-cas), or together with a lock (-acquire, -release).
+ * `hanse kv put`: writes an entry, optionally with check-and-set (-cas) or a lock operation (-acquire, -release).
  */
 import type { Query } from '#client'
 import { withAgent } from '../agent-api.ts'
@@ -13,33 +13,36 @@ const DOING = 'Error! Failed writing data'
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 const MAX_UINT64 = 2n ** 64n
 
-/** @throws ARGUMENTS when it is no base64 */
+/** @throws ARGUMENTS if -base64 is set and the value is not valid base64 */
 async function readValue(context: CommandContext): Promise<Buffer> {
   const [key = '', word] = context.args
   if (word === undefined) return Buffer.alloc(0)
   const bytes = await readInput(word, context)
   if (!context.flags.bool('base64')) return bytes
   const text = bytes.toString('latin1').replace(/\s/g, '')
-  if (!BASE64.test(text)) throw cliError('ARGUMENTS', { message: `Put "${key}": the value is not base64` })
+  if (!BASE64.test(text))
+    throw cliError('ARGUMENTS', { message: `Cannot write "${key}": the value is not valid base64` })
   return Buffer.from(text, 'base64')
 }
 
-/** What makes the write conditional, and the words for both outcomes. */
+/** The query parameters of a conditional write, and the messages for success and failure. */
 interface Condition {
   readonly query: Query
   readonly done: string
   readonly refused: string
 }
 
-/** @throws ARGUMENTS for flags that exclude or need each other */
+/** @throws ARGUMENTS if flags conflict or a required flag is missing */
 function conditionOf(flags: Flags, key: string): Condition {
   const given = ['cas', 'acquire', 'release'].filter((name) => flags.bool(name))
   if (given.length > 1) {
-    throw cliError('ARGUMENTS', { message: `Put "${key}": only one of ${given.map((name) => `-${name}`).join(', ')}` })
+    throw cliError('ARGUMENTS', {
+      message: `Cannot write "${key}": specify only one of ${given.map((name) => `-${name}`).join(', ')}`,
+    })
   }
   const session = flags.string('session') ?? ''
   if ((flags.bool('acquire') || flags.bool('release')) && session === '') {
-    throw cliError('ARGUMENTS', { message: `Put "${key}": -${given[0]} needs a session: -session=<ID>` })
+    throw cliError('ARGUMENTS', { message: `Cannot write "${key}": -${given[0]} requires -session=<ID>` })
   }
   const done = `Success! Data written to: ${key}`
   switch (given[0]) {
@@ -64,28 +67,31 @@ function conditionOf(flags: Flags, key: string): Condition {
   }
 }
 
-/** The 64 bits beside the value. @throws FLAG_VALUE */
+/** Parses -flags, the unsigned 64-bit integer stored with the value. @throws FLAG_VALUE */
 function flagsOf(flags: Flags): string | undefined {
   const text = flags.string('flags')
   if (text === undefined) return undefined
   if (/^\d{1,20}$/.test(text) && BigInt(text) < MAX_UINT64) return text
-  throw cliError('FLAG_VALUE', { flag: 'flags', value: text, wanted: 'a whole number below 2^64' })
+  throw cliError('FLAG_VALUE', { flag: 'flags', value: text, wanted: 'an unsigned 64-bit integer' })
 }
 
 export const command: Command = {
   name: 'kv put',
   usage: 'KEY [DATA]',
-  help: 'Sets the value of a key. DATA is the value itself, @FILE for that of a file, or - for standard input.',
+  help: 'Sets the value of a key. DATA is the value itself, @FILE to read a file, or - to read standard input.',
   args: [1, 2],
   flags: {
     ...API_FLAGS,
-    acquire: { kind: 'bool', help: 'Take the lock of the key for -session; creates the key' },
-    base64: { kind: 'bool', help: 'DATA is base64 and is decoded' },
-    cas: { kind: 'bool', help: 'Write only if the entry has -modify-index still; 0: only if there is none' },
-    flags: { kind: 'string', value: 'number', help: '64 bits that are kept beside the value, default 0' },
-    'modify-index': { kind: 'number', value: 'index', help: 'For -cas' },
-    release: { kind: 'bool', help: 'Give the lock of the key back, that -session has' },
-    session: { kind: 'string', value: 'ID', help: 'For -acquire and -release' },
+    acquire: { kind: 'bool', help: 'Acquire the key’s lock for -session, creating the key if necessary' },
+    base64: { kind: 'bool', help: 'Decode DATA from base64' },
+    cas: {
+      kind: 'bool',
+      help: 'Check-and-set: write only if the entry’s index still equals -modify-index; 0 means that the key must not exist',
+    },
+    flags: { kind: 'string', value: 'number', help: 'Unsigned 64-bit integer to store with the value (default: 0)' },
+    'modify-index': { kind: 'number', value: 'index', help: 'Expected index for -cas' },
+    release: { kind: 'bool', help: 'Release the key’s lock, which -session must hold' },
+    session: { kind: 'string', value: 'ID', help: 'Session ID for -acquire and -release' },
   },
   async run(context) {
     const { flags, args, print, warn } = context

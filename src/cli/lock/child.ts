@@ -1,6 +1,6 @@
 /**
- * The child that runs while the lock is held: in a shell or without, in a process group of its own, so that what it
- * starts ends with it.
+ * The child process that `hanse lock` runs while it holds the lock, with or without a shell. The child gets its own
+ * process group, so that its descendants are killed with it.
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
@@ -10,7 +10,7 @@ import type { CommandIo } from '../command.ts'
 /** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000
 
-/** How the child ended, as a shell says it. */
+/** The child's exit result, with a description such as "exit status 1". */
 export interface Ended {
   readonly ok: boolean
   readonly how: string
@@ -27,10 +27,10 @@ export class LockedChild {
   readonly #grouped: boolean
   readonly ended: Promise<Ended>
 
-  /** @throws never; a child that cannot be started has ended, and says why */
+  /** Never throws. If the child cannot be spawned, `ended` resolves with the error. */
   constructor({ words, shell, passStdin }: ChildOptions, io: CommandIo) {
     const [program = '', ...args] = shell ? [io.env.SHELL || '/bin/sh', '-c', words.join(' ')] : words
-    // A terminal sends what is typed only to its foreground group.
+    // With -pass-stdin, stay in this process group: a terminal sends input only to the foreground group.
     this.#grouped = !passStdin
     const stdio: StdioOptions = [passStdin ? ofProcess(io.stdin) : 'ignore', ofProcess(io.stdout), ofProcess(io.stderr)]
     const env = { ...io.env, CONSUL_LOCK_HELD: 'true' }
@@ -39,7 +39,7 @@ export class LockedChild {
     this.#process.stderr?.pipe(io.stderr, { end: false })
     if (this.#process.stdin) io.stdin.pipe(this.#process.stdin)
     this.#process.stdin?.on('error', () => {
-      // It closed its input: its end says the rest.
+      // The child closed its input. Its exit status reports any real failure.
     })
     const { pid } = this.#process
     const isOver = this.#grouped && pid !== undefined ? endWithUs(pid) : undefined
@@ -52,7 +52,7 @@ export class LockedChild {
     })
   }
 
-  /** Ends it: SIGTERM, and SIGKILL if it does not go in time. */
+  /** Sends SIGTERM, then SIGKILL if the child does not exit within the grace period. */
   async stop(): Promise<void> {
     this.#kill('SIGTERM')
     const timer = setTimeout(() => this.#kill('SIGKILL'), GRACE_MS)
@@ -66,12 +66,12 @@ export class LockedChild {
     try {
       process.kill(this.#grouped ? -pid : pid, signal)
     } catch {
-      // It is gone already.
+      // The process has already exited.
     }
   }
 }
 
-/** A stream of this process is handed on as it is, another one through a pipe. */
+/** A stream that has a file descriptor is inherited directly. Any other stream needs a pipe. */
 function ofProcess(stream: Readable | Writable): 'pipe' | (Readable | Writable) {
   return 'fd' in stream && typeof stream.fd === 'number' ? stream : 'pipe'
 }

@@ -1,5 +1,5 @@
 /**
- * What `hanse lock` asks of the key/value store and of sessions, and the session that it works with.
+ * The key/value and session operations that `hanse lock` uses.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Backoff, type BackoffLimits, messageOf, systemClock, systemRandom } from '#base'
@@ -7,20 +7,20 @@ import { type Ask, blockingAnswers, type HttpClient, type Query, segment } from 
 import { type DirEntry, string, struct } from '#codec'
 import { entriesAt, kvPath, wasDone } from '../kv/entries.ts'
 
-/** A question for changes waits so long, then it is asked again. */
+/** Wait time of each blocking query. */
 const WAIT = '15s'
-/** The TTL of the session: a command that dies without a word holds its lock no longer than twice that. */
+/** Session TTL. If the command crashes, the lock is released after at most twice this time. */
 const TTL_MS = 15_000
 const CREATE_SESSION = { path: '/v1/session/create', kind: struct('Session', { ID: string }) } as const
 const NOT_FOUND = 404
 
-/** One key, or all that begin with it. */
+/** A key, or a key prefix if `recurse` is set. */
 export interface Watched {
   readonly key: string
   readonly recurse: boolean
 }
 
-/** Reads, follows and writes the keys of a lock. */
+/** Reads, watches and writes the keys of a lock. */
 export class LockKv {
   readonly #client: HttpClient
 
@@ -32,7 +32,7 @@ export class LockKv {
     return (await this.#client.find(entriesAt(key), { query: { recurse, consistent: true } })) ?? []
   }
 
-  /** What is there now, and again at each change. */
+  /** Yields the current entries, and again after each change (blocking queries). */
   async *follow({ key, recurse }: Watched, signal: AbortSignal): AsyncGenerator<readonly DirEntry[]> {
     const ask: Ask = (path, query) => this.#client.ask(path, { query, signal })
     const question = entriesAt(key)
@@ -42,12 +42,12 @@ export class LockKv {
     }
   }
 
-  /** @returns whether the condition in the query was met */
+  /** @returns whether the query's condition (cas, acquire or release) was met */
   async put(key: string, query: Query, body: string | Buffer = ''): Promise<boolean> {
     return wasDone(await this.#client.expect('PUT', kvPath(key), { query, body }))
   }
 
-  /** Deletes an entry that is still as it was seen. */
+  /** Deletes an entry with check-and-set. */
   async remove({ Key, ModifyIndex }: DirEntry): Promise<boolean> {
     return wasDone(await this.#client.expect('DELETE', kvPath(Key), { query: { cas: ModifyIndex } }))
   }
@@ -77,7 +77,7 @@ export class LockSession {
     return new LockSession(client, ID)
   }
 
-  /** Aborted, with the reason, when the session has ended, or may have because nobody answers. */
+  /** Aborted, with the reason, when the session has expired, or may have expired because renewals failed. */
   get gone(): AbortSignal {
     return this.#gone.signal
   }
@@ -87,9 +87,9 @@ export class LockSession {
       const path = `/v1/session/renew/${segment(this.id)}`
       const { status } = await this.#client.request('PUT', path, { timeoutMs: TTL_MS / 2 })
       if (status === 200) this.#heardMs = systemClock.nowMs()
-      else if (status === NOT_FOUND) this.#gone.abort(new Error('the session has ended'))
+      else if (status === NOT_FOUND) this.#gone.abort(new Error('the session has expired'))
     } catch {
-      // It is tried again, until the session may be over.
+      // Retry at the next interval, until the TTL has passed.
     }
     if (systemClock.nowMs() - this.#heardMs > TTL_MS) this.#gone.abort(new Error('the session could not be renewed'))
   }
@@ -100,21 +100,23 @@ export class LockSession {
   }
 }
 
-/** The pause between two tries of a lock that is free and was not given, for its lock-delay or because another was quicker. */
+/**
+ * Delay before retrying a lock that looked free but was not granted, because of its lock-delay or a faster contender.
+ */
 const TRY_AGAIN_MS = 1_000
-/** The pause between two looks at a lock while the agent answers with errors: a second, as Consul's users know it. */
+/** Delay between polls while the agent returns errors. Consul's CLI also uses one second. */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 1_000 }
 
-/** Waits before a lock that was not given is tried again. */
+/** Waits before the next attempt to acquire a lock. */
 export function beforeNextTry(signal: AbortSignal): Promise<void> {
   return pause(TRY_AGAIN_MS, undefined, { signal })
 }
 
 /**
- * Waits until something that is held is held no more.
+ * Waits until a held lock is lost.
  *
- * @param retries - errors of the agent in a row that are put up with
- * @returns why
+ * @param retries - number of consecutive agent errors to tolerate
+ * @returns the reason
  */
 export async function watchUntilLost(
   kv: LockKv,
@@ -125,11 +127,11 @@ export async function watchUntilLost(
   for (;;) {
     try {
       for await (const entries of kv.follow(watched, signal)) {
-        if (!watched.isHeld(entries)) return 'somebody else may hold it now'
+        if (!watched.isHeld(entries)) return 'another client may hold it now'
         backoff.reset()
       }
     } catch (error) {
-      if (signal.aborted) return 'it was given back'
+      if (signal.aborted) return 'it was released'
       if (backoff.failures >= retries) return messageOf(error)
       await backoff.pause(signal)
     }

@@ -1,5 +1,5 @@
 /**
- * `hanse lock`: runs a command while it holds a lock, or one of n slots, and ends it when that is lost.
+ * `hanse lock`: runs a command while holding a lock or a semaphore slot, and kills the command if the lock is lost.
  */
 import { aborted, HanseError, messageOf } from '#base'
 import type { HttpClient } from '#client'
@@ -27,14 +27,14 @@ interface LockRequest {
 /** @throws ARGUMENTS, FLAG_VALUE */
 function wantedOf({ flags, args: [prefix = '', ...words] }: CommandContext): LockRequest {
   const key = keyOf(prefix).replace(/\/+$/, '')
-  if (key === '') throw cliError('ARGUMENTS', { message: 'Lock: the prefix is empty' })
+  if (key === '') throw cliError('ARGUMENTS', { message: 'The lock prefix must not be empty' })
   const holders = flags.number('n') ?? 1
   if (holders < 1 || holders > MAX_HOLDERS) {
     throw cliError('FLAG_VALUE', { flag: 'n', value: String(holders), wanted: `a number from 1 to ${MAX_HOLDERS}` })
   }
   const retries = flags.number('monitor-retry') ?? DEFAULT_RETRIES
   if (retries < 0) {
-    throw cliError('FLAG_VALUE', { flag: 'monitor-retry', value: String(retries), wanted: 'a number from 0 on' })
+    throw cliError('FLAG_VALUE', { flag: 'monitor-retry', value: String(retries), wanted: 'a non-negative integer' })
   }
   const timeoutMs = flags.durationMs('timeout') ?? flags.durationMs('try') ?? 0
   const name = flags.string('name') ?? `Consul lock for '${words.join(' ')}' at '${key}'`
@@ -44,30 +44,30 @@ function wantedOf({ flags, args: [prefix = '', ...words] }: CommandContext): Loc
 export const command: Command = {
   name: 'lock',
   usage: 'PREFIX COMMAND...',
-  help: `Takes a lock at PREFIX in the key/value store, or with -n one of so many slots, and runs COMMAND only while it
-holds it, with CONSUL_LOCK_HELD=true in its environment. When the lock is lost, nobody answers or this command is
-stopped, COMMAND gets SIGTERM, and SIGKILL five seconds later. All who use a prefix must agree on -n.`,
+  help: `Acquires a lock at PREFIX in the key/value store, or a semaphore slot if -n is greater than 1, and runs COMMAND with
+CONSUL_LOCK_HELD=true in its environment. If the lock is lost, the agent stops responding or this command is stopped, COMMAND
+receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must use the same -n.`,
   args: [2, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
     'child-exit-code': {
       kind: 'bool',
-      help: `Exit with ${CHILD_FAILED} when COMMAND fails; otherwise that is not told`,
+      help: `Exit with status ${CHILD_FAILED} if COMMAND fails; by default its exit status is ignored`,
     },
     'monitor-retry': {
       kind: 'number',
       value: 'count',
-      help: `Errors of the agent in a row that do not count as a lost lock, a second apart; default ${DEFAULT_RETRIES}`,
+      help: `Consecutive agent errors to tolerate, one second apart, before the lock is considered lost (default: ${DEFAULT_RETRIES})`,
     },
-    n: { kind: 'number', value: 'holders', help: 'How many may hold it at a time, default 1' },
-    name: { kind: 'string', value: 'text', help: 'Of the session; by default it names COMMAND and PREFIX' },
-    'pass-stdin': { kind: 'bool', help: 'Give standard input to COMMAND' },
-    shell: { kind: 'bool', help: 'Run COMMAND in $SHELL, or /bin/sh; default true' },
-    timeout: { kind: 'string', value: 'duration', help: 'Give up when it is not held by then; default: wait for ever' },
-    try: { kind: 'string', value: 'duration', help: 'The old name of -timeout' },
-    verbose: { kind: 'bool', help: 'Say what is done' },
+    n: { kind: 'number', value: 'holders', help: 'Maximum number of concurrent holders (default: 1)' },
+    name: { kind: 'string', value: 'text', help: 'Session name (default: derived from COMMAND and PREFIX)' },
+    'pass-stdin': { kind: 'bool', help: 'Pass standard input to COMMAND' },
+    shell: { kind: 'bool', help: 'Run COMMAND in $SHELL, or in /bin/sh if that is unset (default: true)' },
+    timeout: { kind: 'string', value: 'duration', help: 'Maximum time to wait for the lock (default: no limit)' },
+    try: { kind: 'string', value: 'duration', help: 'Older name of -timeout' },
+    verbose: { kind: 'bool', help: 'Print progress messages' },
   },
-  exits: { [CHILD_FAILED]: 'COMMAND failed, with -child-exit-code' },
+  exits: { [CHILD_FAILED]: 'COMMAND failed and -child-exit-code is set' },
   async run(context) {
     const wanted = wantedOf(context)
     const client = apiClient(context)
@@ -90,7 +90,7 @@ async function runLocked(context: CommandContext, client: HttpClient, wanted: Lo
     if (!(await acquired(context, held, session, wanted))) return 1
     return await runChild(context, held, session, wanted)
   } finally {
-    // The lock has been given back by now, so the end of the session delays nobody who waits for it.
+    // The lock is already released, so destroying the session does not impose a lock-delay on waiting clients.
     await session.destroy().catch((error: unknown) => context.warn(`Error destroying session: ${messageOf(error)}`))
   }
 }
@@ -121,7 +121,7 @@ async function acquired(
     if (!given.aborted) return framed('Lock acquisition failed', Promise.reject(error))
     warn(
       session.gone.aborted
-        ? 'Lock acquisition failed: the session has ended'
+        ? 'Lock acquisition failed: the session has expired'
         : 'Shutdown triggered or timeout during lock acquisition',
     )
     return false
@@ -149,7 +149,7 @@ async function runChild(
     warn(why)
     await child.stop()
   }
-  watching.abort(new Error('the child has ended'))
+  watching.abort(new Error('the child process has exited'))
   if (flags.bool('verbose')) print('Cleanup')
   await held.release().catch((error: unknown) => warn(`Lock release failed: ${messageOf(error)}`))
   return typeof why === 'string' ? 1 : statusOf(why, context)

@@ -1,8 +1,8 @@
 /**
- * One holder at a time: the key `<prefix>/.lock`, locked by a session, as Consul's clients do leader election.
+ * A distributed mutex: the key `<prefix>/.lock`, acquired by a session, as in Consul's leader election pattern.
  *
- * The flags of the key say what it is for, so that a lock and a semaphore of one name are told apart; they are those of
- * Consul's clients, which may compete for the same lock.
+ * The key's flags distinguish a lock from a semaphore with the same name. They match those of Consul's clients, which
+ * may compete for the same lock.
  */
 import type { DirEntry } from '#codec'
 import { cliError } from '../errors.ts'
@@ -10,13 +10,13 @@ import { beforeNextTry, type LockKv, type Watched, watchUntilLost } from './kv.t
 
 const LOCK_FLAGS = 0x2ddccbc058a50c18n
 
-/** What is held while the child runs. */
+/** The mutex or semaphore slot that is held while the child runs. */
 export interface HeldLock {
-  /** Resolves when it is held. @throws the signal's reason; LOCK_CONFLICT */
+  /** Resolves once the lock is acquired. @throws the signal's reason; LOCK_CONFLICT */
   acquire(signal: AbortSignal): Promise<void>
-  /** Resolves when it is held no more, with why. */
+  /** Resolves with the reason once the lock is lost. */
   lost(options: { readonly retries: number; readonly signal: AbortSignal }): Promise<string>
-  /** Gives it back, and takes away what nobody needs any more. */
+  /** Releases the lock and deletes its keys if they are no longer used. */
   release(): Promise<void>
 }
 
@@ -49,7 +49,7 @@ export class Mutex implements HeldLock {
 
   #checked([entry]: readonly DirEntry[]): DirEntry | undefined {
     if (entry !== undefined && entry.Flags !== LOCK_FLAGS) {
-      throw cliError('LOCK_CONFLICT', { key: this.#key, reason: 'the key is used for something else than a lock' })
+      throw cliError('LOCK_CONFLICT', { key: this.#key, reason: 'the key is in use, but not as a lock' })
     }
     return entry
   }

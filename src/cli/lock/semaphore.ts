@@ -1,6 +1,6 @@
 /**
- * Up to n holders: each is a key `<prefix>/<session>` that its session locks, and `<prefix>/.lock` lists those that
- * hold a slot; it is written by check-and-set only. As in Consul's semaphores, with which it may share a prefix.
+ * A distributed semaphore, compatible with Consul's. Each contender locks the key `<prefix>/<session>` with its
+ * session. `<prefix>/.lock` lists the slot holders and is written only with check-and-set.
  */
 import { messageOf } from '#base'
 import type { DirEntry } from '#codec'
@@ -9,10 +9,13 @@ import { beforeNextTry, type LockKv, type Watched, watchUntilLost } from './kv.t
 import type { HeldLock } from './mutex.ts'
 
 const SEMAPHORE_FLAGS = 0xe0f69a2baa414de0n
-/** Most holders that one entry is made to list. */
+/** Upper limit for -n, which bounds the size of the holder list. */
 export const MAX_HOLDERS = 1024
 
-/** Times that giving a slot back is tried while others change the list; what is left then ends with the session. */
+/**
+ * Check-and-set attempts to release a slot under contention. If all fail, the slot is freed when the session is
+ * destroyed.
+ */
 const MAX_RELEASE_TRIES = 32
 
 interface Slots {
@@ -20,18 +23,18 @@ interface Slots {
   readonly Holders: readonly string[]
 }
 
-/** The list as it is, and who of it is still there. */
+/** The lock entry, and those of its holders that still have a session. */
 interface Look {
   readonly entry: DirEntry | undefined
   readonly slots: Slots
 }
 
-/** @throws Error saying what is wrong */
+/** @throws Error if the value is malformed */
 function parseSlots(entry: DirEntry): Slots {
   const json: unknown = JSON.parse(entry.Value?.toString('utf8') ?? 'null')
   const { Limit, Holders } = { Limit: undefined, Holders: undefined, ...Object(json) }
-  if (typeof Limit !== 'number') throw new Error('it names no limit')
-  // Consul's clients write a map of sessions to true; older texts have a list.
+  if (typeof Limit !== 'number') throw new Error('the semaphore entry has no limit')
+  // Consul's clients write a map from session ID to true. Older documentation shows a list.
   const named: unknown[] = Array.isArray(Holders) ? Holders : Object.keys(Object(Holders))
   return { Limit, Holders: named.filter((each) => typeof each === 'string') }
 }
@@ -68,7 +71,7 @@ export class Semaphore implements HeldLock {
   async acquire(signal: AbortSignal): Promise<void> {
     const flags = String(SEMAPHORE_FLAGS)
     if (!(await this.#kv.put(this.#ownKey, { acquire: this.#session, flags }))) {
-      throw cliError('LOCK_CONFLICT', { key: this.#ownKey, reason: 'the key of this contender cannot be locked' })
+      throw cliError('LOCK_CONFLICT', { key: this.#ownKey, reason: 'failed to lock the contender key' })
     }
     for (;;) {
       const { entry, slots } = await this.#free(signal)
@@ -87,12 +90,12 @@ export class Semaphore implements HeldLock {
     throw signal.reason
   }
 
-  /** Who holds a slot and is still there. @throws LOCK_CONFLICT */
+  /** Returns the slot holders that still have a session. @throws LOCK_CONFLICT */
   #look(entries: readonly DirEntry[]): Look {
     const entry = entries.find(({ Key }) => Key === this.#lockKey)
     const conflict = (reason: string) => cliError('LOCK_CONFLICT', { key: this.#lockKey, reason })
     if (entry === undefined) return { entry, slots: { Limit: this.#limit, Holders: [] } }
-    if (entry.Flags !== SEMAPHORE_FLAGS) throw conflict('the key is used for something else than a semaphore')
+    if (entry.Flags !== SEMAPHORE_FLAGS) throw conflict('the key is in use, but not as a semaphore')
     let slots: Slots
     try {
       slots = parseSlots(entry)

@@ -1,5 +1,5 @@
 /**
- * `hanse operator autopilot …`: how the servers of a datacenter are, and what is done about dead ones by itself.
+ * `hanse operator autopilot …`: shows server health and configures the automatic cleanup of dead servers.
  */
 import { formatDuration } from '#base'
 import { AutopilotState } from '#client'
@@ -12,7 +12,7 @@ import { cliError } from '../errors.ts'
 const CONFIGURATION = { path: '/v1/operator/autopilot/configuration', kind: AutopilotConfig } as const
 const STATE = { path: '/v1/operator/autopilot/state', kind: AutopilotState } as const
 
-/** Writes the configuration of autopilot as Consul prints it. */
+/** Formats the autopilot configuration as Consul's CLI does. */
 export function configText(config: AutopilotConfig): string {
   return [
     `CleanupDeadServers = ${config.CleanupDeadServers}`,
@@ -30,7 +30,7 @@ const read = (agent: AgentApi) => agent.get('Error querying Autopilot configurat
 
 export const getConfig: Command = {
   name: 'operator autopilot get-config',
-  help: 'Shows the configuration of autopilot.',
+  help: 'Shows the autopilot configuration.',
   flags: API_FLAGS,
   run: (context) =>
     withAgent(context, async (agent) => {
@@ -39,7 +39,7 @@ export const getConfig: Command = {
     }),
 }
 
-/** What flags change. @throws FLAG_VALUE */
+/** Returns the fields that the flags set. @throws FLAG_VALUE */
 function changed(flags: Flags): Partial<Record<string, unknown>> {
   const cleanup = flags.string('cleanup-dead-servers')
   if (cleanup !== undefined && !/^(true|false)$/.test(cleanup)) {
@@ -57,19 +57,31 @@ function changed(flags: Flags): Partial<Record<string, unknown>> {
 
 export const setConfig: Command = {
   name: 'operator autopilot set-config',
-  help: 'What is not named stays as it is. With -cas only if nobody else has changed it meanwhile.',
+  help: 'Updates the autopilot configuration. Settings that you omit keep their current values.',
   flags: {
     ...API_FLAGS,
-    'cleanup-dead-servers': { kind: 'string', value: 'true|false', help: 'Take dead servers out by itself' },
-    'last-contact-threshold': { kind: 'string', value: 'duration', help: 'Kept for tools of Consul; not judged by' },
-    'max-trailing-logs': { kind: 'number', value: 'n', help: 'Kept for tools of Consul; not judged by' },
-    'min-quorum': { kind: 'number', value: 'n', help: 'Servers that stay alive at least when dead ones are taken out' },
+    'cleanup-dead-servers': { kind: 'string', value: 'true|false', help: 'Remove dead servers automatically' },
+    'last-contact-threshold': {
+      kind: 'string',
+      value: 'duration',
+      help: 'Stored for compatibility with Consul’s tools; has no effect',
+    },
+    'max-trailing-logs': {
+      kind: 'number',
+      value: 'n',
+      help: 'Stored for compatibility with Consul’s tools; has no effect',
+    },
+    'min-quorum': {
+      kind: 'number',
+      value: 'n',
+      help: 'Minimum number of live servers that must remain when dead servers are removed',
+    },
     'server-stabilization-time': {
       kind: 'string',
       value: 'duration',
-      help: 'How long a server is dead, or alive, before that counts',
+      help: 'How long a server must be dead, or alive, before autopilot acts on that state',
     },
-    cas: { kind: 'bool', help: 'Only if it is still what was read' },
+    cas: { kind: 'bool', help: 'Check-and-set: fail if the configuration was changed concurrently' },
   },
   run: (context) => withAgent(context, (agent) => change(agent, context)),
 }
@@ -88,7 +100,7 @@ async function change(agent: AgentApi, { flags, print, warn }: CommandContext): 
   return 0
 }
 
-/** Writes the state as Consul prints it; -format json shows all that there is. */
+/** Formats the state as Consul's CLI does. `-format json` shows all fields. */
 export function stateText(state: AutopilotState): string {
   const servers = Object.values(state.Servers).sort((a, b) => (a.ID < b.ID ? -1 : 1))
   const lines = [
@@ -124,10 +136,10 @@ export function stateText(state: AutopilotState): string {
 
 export const state: Command = {
   name: 'operator autopilot state',
-  help: 'Healthy is a server that is alive in gossip and answers.',
+  help: 'Shows the health of each server. A server is healthy if it is alive in gossip and responds to requests.',
   flags: {
     ...API_FLAGS,
-    format: { kind: 'string', value: 'pretty|json', help: 'How to show it, default pretty' },
+    format: { kind: 'string', value: 'pretty|json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const format = context.flags.string('format') ?? 'pretty'

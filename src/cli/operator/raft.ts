@@ -1,5 +1,5 @@
 /**
- * `hanse operator raft …`: the servers of a datacenter, who of them leads, and what to do about one that is gone.
+ * `hanse operator raft …`: lists a datacenter's servers, removes a dead server, and transfers leadership.
  */
 import { messageOf } from '#base'
 import { listOf } from '#client'
@@ -17,7 +17,7 @@ const CONFIGURATION = {
 const TRANSFERRING = 'Error transfering leadership'
 const HEADER = ['Node', 'ID', 'Address', 'State', 'Voter', 'RaftProtocol', 'Commit Index', 'Trails Leader By']
 
-/** The columns that Consul prints. */
+/** Formats the peers with the same columns as Consul's CLI. */
 function peersText(servers: readonly RaftServer[]): string {
   const leaderIndex = servers.find(({ Leader }) => Leader)?.LastIndex
   const rows = servers.map(({ Node, ID, Address, Leader, Voter, ProtocolVersion, LastIndex }) => {
@@ -31,7 +31,7 @@ function peersText(servers: readonly RaftServer[]): string {
 
 export const listPeers: Command = {
   name: 'operator raft list-peers',
-  help: `The index is the revision of the store that a server has applied; a server that does not answer shows 0.`,
+  help: `Lists the servers of a datacenter. Commit Index is the store revision that a server has applied, or 0 if the server does not respond.`,
   flags: API_FLAGS,
   run: (context) =>
     withAgent(context, async (agent) => {
@@ -45,12 +45,12 @@ export const listPeers: Command = {
 
 export const removePeer: Command = {
   name: 'operator raft remove-peer',
-  help: `Takes a server that died, and does not come back, out of the pools, the catalog and the store. One that is alive is
-taken out with "hanse leave" on itself.`,
+  help: `Removes a permanently dead server from the gossip pools, the catalog and the store. To remove a running server, run
+"hanse leave" on that server.`,
   flags: {
     ...API_FLAGS,
-    address: { kind: 'string', value: 'ip:port', help: 'The server, by its address' },
-    id: { kind: 'string', value: 'id', help: 'The server, by its ID' },
+    address: { kind: 'string', value: 'ip:port', help: 'Address of the server to remove' },
+    id: { kind: 'string', value: 'id', help: 'ID of the server to remove' },
   },
   run(context) {
     const address = context.flags.string('address') ?? ''
@@ -74,8 +74,8 @@ taken out with "hanse leave" on itself.`,
 
 export const transferLeader: Command = {
   name: 'operator raft transfer-leader',
-  help: 'The lead goes to the server that -id names, else to any other one that is alive.',
-  flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'The server that is to lead, by its ID' } },
+  help: 'Transfers leadership to the server given by -id, or otherwise to any other live server.',
+  flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'ID of the new leader' } },
   run: (context) =>
     withAgent(context, async (agent) => {
       const query = { id: context.flags.string('id') }
@@ -83,7 +83,7 @@ export const transferLeader: Command = {
         await agent.send(TRANSFERRING, 'POST', '/v1/operator/raft/transfer-leader', { query })
       } catch (error) {
         if (!cliError.is(error, 'REQUEST_FAILED')) throw error
-        // Consul's words, with no colon behind them.
+        // Matches Consul's message, which has no colon here.
         const reason = `Failed to transfer leadership ${messageOf(error.cause)}`
         throw cliError('REQUEST_FAILED', { doing: TRANSFERRING, reason, hint: error.hint ?? '' }, error)
       }

@@ -1,5 +1,5 @@
 /**
- * `hanse operator usage instances`: how many nodes, services and instances there are.
+ * `hanse operator usage instances`: counts nodes, services and service instances.
  */
 import type { Question } from '#client'
 import { type ServiceUsage, Usage } from '#codec'
@@ -20,7 +20,7 @@ const billableOf = ({ BillableServiceInstances }: ServiceUsage) => BillableServi
 const servicesOf = ({ Services }: ServiceUsage) => Services
 const nodesOf = ({ Nodes }: ServiceUsage) => Nodes
 
-/** A table with a line for each datacenter and the sums below them, each column made by one of `numbers`. */
+/** Renders one row per datacenter and a total row. Each function in `numbers` computes one column. */
 function byDatacenter(
   rows: readonly Row[],
   header: readonly string[],
@@ -57,12 +57,12 @@ function connectText(rows: readonly Row[], isGlobal: boolean): string {
 
 export const usageInstances: Command = {
   name: 'operator usage instances',
-  help: `Billable are instances of services, without proxies, gateways and the servers themselves.`,
+  help: `Counts nodes, services and service instances. Billable instances exclude proxies, gateways and the servers themselves.`,
   flags: {
     ...API_FLAGS,
-    'all-datacenters': { kind: 'bool', help: 'Counts in every datacenter' },
-    billable: { kind: 'bool', help: 'Shows billable services only' },
-    connect: { kind: 'bool', help: 'Shows instances that belong to the mesh only' },
+    'all-datacenters': { kind: 'bool', help: 'Count in all datacenters' },
+    billable: { kind: 'bool', help: 'Show only billable services' },
+    connect: { kind: 'bool', help: 'Show only service mesh instances' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {

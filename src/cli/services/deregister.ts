@@ -1,5 +1,5 @@
 /**
- * `hanse services deregister`: takes services from the agent, by ID or as files name them.
+ * `hanse services deregister`: deregisters services from the agent, by ID or from service definition files.
  */
 import { segment } from '#client'
 import { withAgent } from '../agent-api.ts'
@@ -10,15 +10,15 @@ import { cliError } from '../errors.ts'
 export const command: Command = {
   name: 'services deregister',
   usage: '[FILE...]',
-  help: 'Takes services from the agent: the one with -id, or all those of files as `hanse services register` takes them.',
+  help: 'Deregisters the service given by -id, or all services defined in the files (same format as `hanse services register`).',
   args: [0, Number.POSITIVE_INFINITY],
   flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'ID of the service' } },
   async run(context) {
     const { flags, args, print, warn } = context
     const id = flags.string('id') ?? ''
     if ((id === '') === (args.length === 0)) {
-      const found = id === '' ? 'none is given' : 'both are given'
-      throw cliError('ARGUMENTS', { message: `Deregister services: either -id=<id> or files: ${found}` })
+      const found = id === '' ? 'neither' : 'both'
+      throw cliError('ARGUMENTS', { message: `Specify either -id=<id> or service definition files (got ${found})` })
     }
     const ids = id === '' ? await idsOf(args, warn) : [id]
     return withAgent(context, async (agent) => {

@@ -19,11 +19,11 @@ function taggedAddresses(flags: Flags): Definition {
   return Object.fromEntries(entries)
 }
 
-/** @throws FLAG_VALUE, ARGUMENTS without a name */
+/** @throws FLAG_VALUE; ARGUMENTS if -name is missing */
 function fromFlags(flags: Flags): Definition {
   const name = flags.string('name') ?? ''
   if (name === '') {
-    throw cliError('ARGUMENTS', { message: 'Register a service: it has no name: -name=<name>, or a FILE' })
+    throw cliError('ARGUMENTS', { message: 'A service name is required: specify -name=<name> or a FILE' })
   }
   const port = flags.number('port')
   if (port !== undefined && (port < 0 || port > 65535)) {
@@ -58,23 +58,27 @@ const OWN_FLAGS = ['name', 'id', 'port', 'address', 'tag', 'meta', 'kind', 'sock
 export const command: Command = {
   name: 'services register',
   usage: '[FILE...]',
-  help: `Registers services with the agent: those of files (HCL or JSON, \`service { … }\` or \`services = [ … ]\`), or the one
-that the flags describe. Other settings of an agent in these files are passed over. A service that the agent has under the same ID is replaced.`,
+  help: `Registers services with the agent, either from HCL or JSON files (\`service { … }\` or \`services = [ … ]\`) or from flags.
+Other agent settings in the files are ignored. An existing service with the same ID is replaced.`,
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
     name: { kind: 'string', value: 'name', help: 'Name of the service' },
-    id: { kind: 'string', value: 'id', help: 'ID of this instance, default the name' },
+    id: { kind: 'string', value: 'id', help: 'ID of this instance (default: the service name)' },
     port: { kind: 'number', value: 'port', help: 'Port of the service' },
-    address: { kind: 'string', value: 'address', help: 'Address of the service, default that of the node' },
-    tag: { kind: 'list', value: 'tag', help: 'A tag; may be given several times' },
-    meta: { kind: 'list', value: 'key=value', help: 'Metadata; may be given several times' },
-    kind: { kind: 'string', value: 'kind', help: 'connect-proxy, mesh-gateway, …; empty: an ordinary service' },
-    socket: { kind: 'string', value: 'path', help: 'Unix socket of the service, instead of address and port' },
+    address: { kind: 'string', value: 'address', help: 'Address of the service (default: the node’s address)' },
+    tag: { kind: 'list', value: 'tag', help: 'Service tag; repeatable' },
+    meta: { kind: 'list', value: 'key=value', help: 'Service metadata; repeatable' },
+    kind: {
+      kind: 'string',
+      value: 'kind',
+      help: 'Service kind, such as connect-proxy or mesh-gateway (default: an ordinary service)',
+    },
+    socket: { kind: 'string', value: 'path', help: 'Unix socket of the service, instead of an address and port' },
     'tagged-address': {
       kind: 'list',
       value: 'tag=address:port',
-      help: 'Address for a purpose: lan, wan; may be given several times',
+      help: 'Tagged address, such as lan or wan; repeatable',
     },
   },
   async run(context) {
@@ -82,13 +86,13 @@ that the flags describe. Other settings of an agent in these files are passed ov
     let definitions: readonly Definition[]
     if (args.length > 0) {
       if (OWN_FLAGS.some((name) => flags.has(name))) {
-        throw cliError('ARGUMENTS', { message: 'Register services: either files or flags: both are given' })
+        throw cliError('ARGUMENTS', { message: 'Specify either service definition files or service flags, not both' })
       }
-      // The reader that the agent has for its own files, so that both take the same; loaded only where it is needed.
+      // Use the agent's own parser, so that both accept the same files. It is imported only when needed.
       const { readServiceFiles } = await import('#agent')
       const { services, warnings } = readServiceFiles(args)
       for (const warning of warnings) warn(warning)
-      if (services.length === 0) warn('There is no service in these files')
+      if (services.length === 0) warn('The files contain no service definitions')
       definitions = services
     } else definitions = [fromFlags(flags)]
     return withAgent(context, async (agent) => {

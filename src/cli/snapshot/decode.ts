@@ -1,7 +1,7 @@
 /**
- * `hanse snapshot decode`: the records of a file of `hanse snapshot save` as lines of JSON, without a server.
+ * `hanse snapshot decode`: prints the records of a snapshot file as JSON lines, without a server.
  *
- * The file is read twice, so that nothing is printed of one that is found to be damaged at its end only.
+ * The file is read twice, so that nothing is printed if corruption is detected only at its end.
  */
 import { messageOf } from '#base'
 import { type SnapshotRecord, typeOf } from '#snapshot'
@@ -13,16 +13,16 @@ export const command: Command = {
   name: 'snapshot decode',
   usage: 'FILE',
   help: [
-    'Checks a file of `hanse snapshot save`, then prints {"Data": {…}, "Type": "…"} for each record, SnapshotHeader first;',
-    'types are those of `hanse snapshot inspect`. Secrets of tokens, private keys and credentials of auth methods are',
-    'hidden; values of the key/value store are shown, in base64. Indexes are not: a restore gives new ones. Asks no agent.',
+    'Verifies a snapshot file, then prints {"Data": {…}, "Type": "…"} for each record, starting with SnapshotHeader. The types',
+    'match `hanse snapshot inspect`. Token secrets, private keys and auth method credentials are redacted. Key/value data is',
+    'printed in base64. Indexes are omitted, because a restore assigns new ones. This command does not contact an agent.',
   ].join('\n'),
   args: [1, 1],
   flags: {},
   async run({ args, stdout, signal, warn }) {
     const [path = ''] = args
     const meta = await checkedFile(path)
-    // A part of the server, which no other command needs.
+    // Imported lazily: this is server code that other commands do not need.
     const { RecordJson } = await import('#state')
     const json = new RecordJson()
     let unread = 0
@@ -36,7 +36,7 @@ export const command: Command = {
     }
     const print = async (lines: readonly (readonly [type: string, data: string])[]) => {
       const text = lines.map(([type, data]) => `{"Data":${data},"Type":${JSON.stringify(type)}}\n`).join('')
-      // Waits for a reader that is slower than the disk, so that records do not pile up in memory.
+      // Apply backpressure from a slow reader, so that records do not accumulate in memory.
       await writePart(stdout, text, signal)
     }
     await print([['SnapshotHeader', JSON.stringify(meta)]])

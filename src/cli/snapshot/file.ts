@@ -1,5 +1,5 @@
 /**
- * A snapshot's file, read to its end and found right.
+ * Reads a snapshot file completely and verifies its integrity.
  */
 import { createReadStream } from 'node:fs'
 import { codeOf, messageOf } from '#base'
@@ -9,7 +9,7 @@ import { cliError } from '../errors.ts'
 type OnRecords = (records: readonly SnapshotRecord[]) => Promise<void> | void
 
 /**
- * Reads a snapshot to its end, and checks it.
+ * Reads and verifies a Hanse snapshot.
  *
  * @throws FILE_UNREADABLE, SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN, SNAPSHOT_NEWER
  */
@@ -18,7 +18,7 @@ export function checkedFile(path: string, onRecords: OnRecords = () => {}): Prom
 }
 
 /**
- * Reads a snapshot to its end, and checks it: also one of a Consul server, whose records it does not give out.
+ * Reads and verifies a Hanse or Consul snapshot. `onRecords` is not called for a Consul snapshot.
  *
  * @throws FILE_UNREADABLE, SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_NEWER
  */

@@ -1,5 +1,5 @@
 /**
- * `hanse snapshot inspect`: what is in a file of `hanse snapshot save`, without a server.
+ * `hanse snapshot inspect`: summarizes the contents of a snapshot file, without a server.
  */
 import { goJson } from '#codec'
 import { type ArchiveMeta, isOwn, type Share, type Shares, Summary } from '#snapshot'
@@ -17,40 +17,41 @@ export const command: Command = {
   name: 'snapshot inspect',
   usage: 'FILE',
   help: [
-    'Reads a file of `hanse snapshot save` to its end, checks it, and shows what it holds by type. Asks no agent.',
-    'Of a snapshot that Consul made it shows the ID, size, index, term and version, and not what is in it.',
+    'Verifies a snapshot file and summarizes its records by type. This command does not contact an agent.',
+    'For a snapshot created by Consul, it shows only the ID, size, index, term and version.',
   ].join('\n'),
   args: [1, 1],
   flags: {
     kvdetails: {
       kind: 'bool',
-      help: 'Also the entries of the key/value store, gathered by the beginnings of their keys',
+      help: 'Also summarize key/value entries, grouped by key prefix',
     },
     kvdepth: {
       kind: 'number',
       value: 'levels',
-      help: `With -kvdetails: how many levels of keys; default ${DEFAULT_KV_DEPTH}`,
+      help: `With -kvdetails: number of key path segments to group by (default: ${DEFAULT_KV_DEPTH})`,
     },
-    kvfilter: { kind: 'string', value: 'prefix', help: 'With -kvdetails: only keys that begin so' },
-    format: { kind: 'string', value: 'format', help: 'pretty or json; default pretty' },
+    kvfilter: { kind: 'string', value: 'prefix', help: 'With -kvdetails: include only keys with this prefix' },
+    format: { kind: 'string', value: 'format', help: 'Output format: pretty or json (default: pretty)' },
   },
   async run({ flags, args, print, warn }) {
     const format = flags.choice('format', ['pretty', 'json'])
     const details = flags.bool('kvdetails')
     const depth = flags.number('kvdepth') ?? DEFAULT_KV_DEPTH
-    if (depth < 1) throw cliError('FLAG_VALUE', { flag: 'kvdepth', value: String(depth), wanted: 'a number from 1 on' })
+    if (depth < 1) throw cliError('FLAG_VALUE', { flag: 'kvdepth', value: String(depth), wanted: 'a positive integer' })
     const summary = new Summary({ depth, prefix: flags.string('kvfilter') ?? '' })
     const meta = await checkedFileOfAny(args[0] ?? '', (records) => {
       for (const record of records) summary.add(record)
     })
     const counted = isOwn(meta) ? summary : undefined
     print(format === 'json' ? json(meta, counted, details) : pretty(meta, counted, details))
-    if (counted === undefined) warn('The records are those of a Consul server: `consul snapshot inspect` counts them')
+    if (counted === undefined)
+      warn('This snapshot was created by a Consul server: use `consul snapshot inspect` to count its records')
     return 0
   },
 }
 
-/** What is shown of meta.json, in this order. */
+/** The fields of meta.json to show, in order. */
 const factsOf = ({ ID, Size, Index, Term, Version }: ArchiveMeta) => ({ ID, Size, Index, Term, Version })
 
 const indented = (lines: string): string => lines.replace(/^(?=.)/gm, ' ')

@@ -1,7 +1,7 @@
 /**
- * `hanse snapshot restore`: a file of `hanse snapshot save` in the place of everything in a datacenter.
+ * `hanse snapshot restore`: replaces all state of a datacenter with a snapshot file.
  *
- * It is checked here first, so that a file that is none is not sent at all; the server checks again.
+ * The file is verified locally first, so that an invalid file is never uploaded. The server verifies it again.
  */
 import { createReadStream } from 'node:fs'
 import { withAgent } from '../agent-api.ts'
@@ -9,15 +9,15 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { checkedFileOfAny } from './file.ts'
 
-/** The time that the server has to check the snapshot, store it and load it: the largest takes minutes. */
+/** Time for the server to verify, store and load the snapshot. The largest snapshots take minutes. */
 const TIMEOUT_MS = 3_600_000
 
 export const command: Command = {
   name: 'snapshot restore',
   usage: 'FILE',
   help: [
-    'Replaces everything that a datacenter stores by what is in a file of `hanse snapshot save`: all of it or, where',
-    'anything is wrong with the file, nothing. The snapshot has to be of a datacenter of the same name.',
+    'Replaces all state of a datacenter with a snapshot file. The restore is atomic: if the file is invalid, nothing',
+    'changes. The snapshot must come from a datacenter with the same name.',
   ].join('\n'),
   args: [1, 1],
   flags: API_FLAGS,

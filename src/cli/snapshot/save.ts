@@ -1,7 +1,7 @@
 /**
- * `hanse snapshot save`: a datacenter as one file, checked before it has its name.
+ * `hanse snapshot save`: saves a datacenter's state to a file, which is verified before it gets its final name.
  *
- * The file holds every token and the key of the certificate authority: only its owner may read it.
+ * The file contains every ACL token and the CA private key, so only its owner may read it.
  */
 import { createReadStream } from 'node:fs'
 import { type FileHandle, open, rename, rm } from 'node:fs/promises'
@@ -22,8 +22,8 @@ export const command: Command = {
   name: 'snapshot save',
   usage: 'FILE',
   help: [
-    'Saves everything that a datacenter stores, as of one index, in a file that `hanse snapshot restore` brings back.',
-    'The file holds every token and the key of the certificate authority: it is readable for its owner only. Keep it so.',
+    'Saves a consistent snapshot of all state of a datacenter to a file, for use with `hanse snapshot restore`. The file',
+    'contains every ACL token and the CA private key. It is created readable only by its owner; keep it protected.',
   ].join('\n'),
   args: [1, 1],
   flags: {
@@ -31,7 +31,7 @@ export const command: Command = {
     'append-filename': {
       kind: 'string',
       value: 'parts',
-      help: 'Adds to the name of the file: version, dc, node, status, with commas between',
+      help: 'Comma-separated values to append to the file name: version, dc, node, status',
     },
   },
   run(context) {
@@ -65,7 +65,7 @@ async function longName(agent: AgentApi, name: string, parts: string): Promise<s
   return join(dir, `${[stem, ...added].join('-')}${ext}`)
 }
 
-/** Writes beside the file, reads that again from the disk, and puts it in the file's place when it is whole. */
+/** Writes a temporary file, verifies it by reading it back from disk, and then renames it to `path`. */
 async function saveChecked(path: string, body: AsyncIterable<Buffer>): Promise<void> {
   const draft = `${path}.unverified`
   try {
@@ -77,7 +77,7 @@ async function saveChecked(path: string, body: AsyncIterable<Buffer>): Promise<v
   } catch (error) {
     await rm(draft, { force: true }).catch(() => {})
     const code = error instanceof Error && 'code' in error ? String(error.code) : ''
-    // What the file system says is about the file; all else is about the snapshot.
+    // Report file system errors as file errors, and all others as a failed snapshot request.
     if (/^E[A-Z]+$/.test(code) && code !== 'ECONNRESET') {
       throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
     }
