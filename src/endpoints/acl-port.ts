@@ -1,32 +1,38 @@
 /**
- * What operations need to know of access control in this datacenter: settings, and what the agent keeps for it.
+ * The ACL settings and agent tokens that RPC operations depend on.
  */
 import type { DefaultPolicy } from '#acl'
 import { ACLReplicationStatus } from '#codec'
 
-/** What happens to a token that only the primary knows while the primary cannot be reached (`acl.down_policy`). */
+/**
+ * How to treat a token that only the primary datacenter can resolve while the primary is unreachable
+ * (`acl.down_policy`).
+ */
 export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache'
 
-/** The settings of access control in this datacenter, and the tokens that the agent keeps for it. */
+/** The ACL settings of this datacenter and the agent's ACL tokens. */
 export interface AclPort {
   readonly enabled: boolean
   readonly defaultPolicy: DefaultPolicy
   readonly downPolicy: DownPolicy
-  /** Between services without an intention, where that is another than for everything else. */
+  /** Default policy for services with no matching intention, if it differs from `defaultPolicy`. */
   readonly intentionPolicy?: DefaultPolicy | undefined
-  /** How long the primary's word on a token that is not here counts. */
+  /** How long to cache a token that the primary datacenter resolved. */
   readonly tokenTtlMs: number
-  /** Listing keys needs `list`, not `read`. */
+  /** Whether listing keys requires `list` permission instead of `read`. */
   readonly keyListPolicy: boolean
-  /** Whether a secondary copies the primary's tokens; local tokens and logins need that. */
+  /** Whether a secondary datacenter replicates the primary's tokens. Local tokens and logins require it. */
   readonly replicatesTokens: boolean
-  /** Empty where none is set. */
+  /** Returns an empty string if no replication token is set. */
   replicationToken(): string
-  /** The tokens that open this agent alone, empty ones for none; those of them that were not set over HTTP; and the agent's node. */
+  /**
+   * Returns the agent recovery tokens (empty strings if unset), the subset that was not set over HTTP, and the agent's
+   * node name.
+   */
   recovery?(): { readonly tokens: readonly string[]; readonly ofFiles: readonly string[]; readonly node: string }
-  /** The index that an operator wrote down to allow another bootstrap; asked for once, then forgotten. */
+  /** Consumes the reset index that an operator wrote to allow another ACL bootstrap. It can be read only once. */
   takeBootstrapReset(): Promise<number | undefined>
-  /** How far the copies of a secondary are. */
+  /** Returns the ACL replication progress of a secondary datacenter. */
   replicationStatus(): ACLReplicationStatus
 }
 
@@ -42,7 +48,7 @@ export const NO_ACLS: AclPort = {
   replicationStatus: () => ACLReplicationStatus.of(),
 }
 
-/** Whether services may call each other that no intention is about. */
+/** Returns whether a connection between services is allowed when no intention matches. */
 export function allowsWithoutIntention(acl: {
   readonly enabled: boolean
   readonly defaultPolicy: string
@@ -51,7 +57,7 @@ export function allowsWithoutIntention(acl: {
   return (acl.intentionPolicy ?? (acl.enabled ? acl.defaultPolicy : 'allow')) === 'allow'
 }
 
-/** Whether a secondary has all global tokens of the primary: then what is not here is no token. */
+/** Returns whether a secondary replicates all global tokens, in which case a token missing locally does not exist. */
 export function copiesTokens(acl: AclPort): boolean {
   return acl.replicatesTokens && acl.replicationToken() !== ''
 }

@@ -1,26 +1,26 @@
 /**
- * What a call says about itself before it is done: which service it is of, who asks, which datacenter has to do it; and
- * what another datacenter's refusal means.
+ * Extracts the RPC service, ACL token and target datacenter from a request, and classifies the errors that other
+ * datacenters return.
  */
 import type { DatacenterField, Scope } from './operation.ts'
 import type { Facts } from './rights.ts'
 
-/** The parts of an operation from which it is decided whose rights a call has. */
+/** The fields of an operation that determine which token authorizes a request. */
 export interface Judged<A> {
   bearer?(args: A): string
   readonly anyone?: string
 }
 
 /**
- * Returns the token whose rights a call has. Operations that everyone may call ignore the token, even an invalid one,
- * unless they ask for it.
+ * Returns the token that authorizes a request. Unauthenticated operations ignore the token, even an invalid one, unless
+ * they define `bearer`.
  */
 export function judgedBy<A extends object>({ bearer, anyone }: Judged<A>, args: A): string {
   if (bearer !== undefined) return bearer(args)
   return anyone === undefined ? tokenOf(args) : ''
 }
 
-/** The parts of an operation from which it is decided where a call runs. */
+/** The fields of an operation that determine which datacenter executes a request. */
 export interface Routed<A> {
   readonly scope: Scope
   readonly route?: DatacenterField<A>
@@ -34,7 +34,9 @@ const CHANGED_THERE = /^(?:rpc error making call: )*Cannot write .* over index \
 
 type RemoteCode = 'REMOTE_ERROR' | 'REMOTE_CHANGED' | 'REMOTE_REFUSED' | 'REMOTE_NOT_FOUND' | 'REMOTE_LOGGED_OUT'
 
-/** HTTP has a status of its own for what another datacenter says of tokens, and of objects that are not there. */
+/**
+ * Maps another datacenter's error text to an error code, because ACL and not-found errors have their own HTTP statuses.
+ */
 export function remoteCode(text: string): RemoteCode {
   if (text.endsWith('Supplied token does not exist')) return 'REMOTE_LOGGED_OUT'
   if (NOT_FOUND_THERE.test(text)) return 'REMOTE_NOT_FOUND'
@@ -46,13 +48,13 @@ export function tokenOf(args: object): string {
   return 'Token' in args && typeof args.Token === 'string' ? args.Token : ''
 }
 
-/** Whether a call reads a token by its secret, which only its bearer knows. */
+/** Returns whether the request looks up a token by its secret, which only the token's holder knows. */
 export function namesTokenBySecret(args: object): args is { readonly TokenID: string } {
   const isBySecret = 'TokenIDType' in args && args.TokenIDType === 'secret'
   return isBySecret && 'TokenID' in args && typeof args.TokenID === 'string'
 }
 
-/** Puts a token into arguments that can have one and have none yet. */
+/** Sets `Token` in arguments that have an empty `Token` field. */
 export function withToken<A extends object>(args: A, token: string | undefined): A {
   return token && 'Token' in args && args.Token === '' ? { ...args, Token: token } : args
 }

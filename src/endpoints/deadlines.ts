@@ -1,11 +1,12 @@
 /**
- * Deadlines of things that others may prolong: each has a version, and a new version starts its time anew.
+ * Expiry tracking for renewable items such as session TTLs. Each item has a version, and a new version restarts its
+ * timer.
  *
- * Nothing but durations is kept with the things themselves, so whoever takes this duty over gives each its full time
- * from then on: late at worst, never early, whatever the clocks of other servers say. Pure: time comes in.
+ * Items store only durations, so a new leader gives each item its full duration again. Expiry can be late but never
+ * early, regardless of clock skew between servers. The module is pure: callers pass in the time.
  */
 
-/** Something that expires when it has not changed for some time. */
+/** An item that expires if it has not changed for `durationMs`. */
 export interface Timed {
   readonly key: string
   readonly version: number
@@ -17,15 +18,15 @@ interface Deadline {
   readonly atMs: number
 }
 
-/** Remembers since when each thing has been as it is, and tells which have had their time. */
+/** Tracks when each item last changed and reports the expired items. */
 export class Deadlines {
   #known = new Map<string, Deadline>()
 
   /**
-   * Takes in what there is now; what is not among it is forgotten.
+   * Updates the tracked items to exactly this set.
    *
-   * @param nowMs - monotonic
-   * @returns those whose time is over; they stay due until they change or go
+   * @param nowMs - monotonic time
+   * @returns the expired items, which are reported again until they change or disappear
    */
   due(things: Iterable<Timed>, nowMs: number): Timed[] {
     const next = new Map<string, Deadline>()
@@ -41,17 +42,17 @@ export class Deadlines {
     return over
   }
 
-  /** Makes one that is due be due again only from `atMs` on, unless it changes before. */
+  /** Postpones an expired item until `atMs`, unless it changes first. */
   putOff({ key, version }: Timed, atMs: number): void {
     this.#known.set(key, { version, atMs })
   }
 
-  /** Whether there was nothing at the last look. */
+  /** Whether the last call to `due()` saw no items. */
   get isEmpty(): boolean {
     return this.#known.size === 0
   }
 
-  /** Everything begins anew when it is seen next. */
+  /** Resets all timers. They restart on the next call to `due()`. */
   forget(): void {
     this.#known.clear()
   }

@@ -1,9 +1,10 @@
 /**
- * Bodies that are no plain map on the wire (config entries), as the structs that operations are declared with.
+ * Adapts bodies that are not plain maps on the wire (config entries) to the struct type that operations are declared
+ * with.
  */
 import type { Kind, Struct } from '#codec'
 
-/** A struct that travels as `kind` does. `fields`: names of the fields that a value has. */
+/** Returns a struct that is encoded like `kind`. `fields` lists the value's field names. */
 export function encodedAs<T extends object>(
   kind: Kind<T>,
   fields: Readonly<Record<keyof T & string, true>>,

@@ -1,5 +1,5 @@
 /**
- * What the endpoints of a server are made from, and what they are told of a call besides its arguments.
+ * Constructor options of a server's RPC endpoints, and the per-call options.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { OnUnreadable } from '#codec'
@@ -21,32 +21,32 @@ export interface EndpointsOptions {
   readonly log: Logger
   readonly metrics: Metrics
   readonly limits?: Partial<LiveLimits>
-  /** The shortest TTL that a session may have. */
+  /** Minimum session TTL. */
   readonly minSessionTtlMs?: number
-  /** `limits.kv_max_value_size`: the largest value of a key, in bytes. */
+  /** `limits.kv_max_value_size`: maximum size of a KV value, in bytes. */
   readonly maxValueBytes?: number
   /** `default_query_time`, `max_query_time`, `limits.rpc_client_timeout`. */
   readonly waits?: Waits
-  /** Access control; without it everyone may do everything. */
+  /** ACL settings. If unset, everything is allowed. */
   readonly acl?: AclPort
-  /** Operations that other parts bring, beside those of this folder. */
+  /** Additional operations that other modules provide. */
   readonly operations?: readonly AnyOperation[]
 }
 
-/** What is known of a caller besides the arguments of the call. */
+/** Per-call context that is not part of the RPC arguments. */
 export interface CallOptions {
-  /** Ends the call with its caller. */
+  /** Cancels the call when the client disconnects. */
   readonly signal?: AbortSignal | undefined
-  /** The server asks for itself: it may do everything here. Elsewhere only `Token` counts. */
+  /** Marks the server's own call, which bypasses ACLs in this datacenter. Other datacenters still check `Token`. */
   readonly internal?: boolean
-  /** The token of the caller, where the arguments have none. */
+  /** The client's token, used if the arguments contain none. */
   readonly token?: string
-  /** Told of each record of another datacenter's answer that cannot be read here. Unset: such an answer is an error. */
-  readonly onUnreadable?: OnUnreadable
   /**
-   * The address that the call came from, by which places for blocking queries are shared fairly; empty for the server
-   * itself.
+   * Called for each record in another datacenter's response that cannot be decoded. If unset, such a response is an
+   * error.
    */
+  readonly onUnreadable?: OnUnreadable
+  /** The client's address, used to share blocking query slots fairly. Empty for the server's own calls. */
   readonly remoteAddress?: string
 }
 

@@ -1,9 +1,8 @@
 /**
- * The one way in for every operation: where it runs, how consistent and how fresh its answer is, who may ask.
+ * The RPC dispatcher: the single entry point for every operation, responsible for routing, ACLs and consistency.
  *
- * In this order: decode (from the wire) → route (here, or forwarded to another datacenter) → authorize → barrier for
- * consistent reads → answer, waiting for a change if asked to → facts about the answer. Nothing else in Hanse does
- * any of these steps.
+ * The steps are: decode → route (run locally or forward to another datacenter) → authorize → barrier for consistent
+ * reads → execute, blocking if requested → add query metadata. No other module performs any of these steps.
  *
  * Source: docs/protocol/rpc.md §6 to §9.
  */
@@ -44,11 +43,11 @@ import { TokenResolver } from './token-resolver.ts'
 import { askerAt, type WaitPlaces } from './wait-places.ts'
 import { DEFAULT_WAITS } from './waits.ts'
 
-/** Runs operations for this server's own parts and for calls from the wire. */
+/** Runs operations for this server's own components and for incoming RPC calls. */
 export class Endpoints {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  /** The largest value of a key, in bytes. */
+  /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
   readonly #options: EndpointsOptions
   readonly acl: AclPort
@@ -59,12 +58,12 @@ export class Endpoints {
   readonly #facts: Facts
   readonly #site: Site
   readonly #reads: ReadAnswers
-  /** What all calls may use. */
+  /** The part of the call context that all calls share. */
   readonly #shared: Omit<
     CallContext,
     'state' | 'rights' | 'rightsNow' | 'remoteAddress' | 'signal' | 'ask' | 'readToken'
   >
-  /** What can be called by its name, and the services (the part before the dot) that these belong to. */
+  /** Operations by RPC method name, and the RPC services (the part before the dot) that they belong to. */
   readonly #operations: ReadonlyMap<string, AnyOperation>
   readonly #services: ReadonlySet<string>
 
@@ -122,9 +121,10 @@ export class Endpoints {
   }
 
   /**
-   * Does an operation where it belongs and gives its reply. A read with `MinQueryIndex` waits for a higher index.
+   * Runs an operation in the right datacenter and returns its reply. A read with `MinQueryIndex` blocks until the index
+   * is higher.
    *
-   * @throws HanseError of the operation; REMOTE_ERROR with the other datacenter's text; NO_PATH_TO_DATACENTER,
+   * @throws HanseError from the operation; REMOTE_ERROR with the other datacenter's text; NO_PATH_TO_DATACENTER,
    *   REMOTE_DC_UNREACHABLE, TOO_MANY_WAITERS, REQUEST_CANCELLED
    */
   call<A extends ReadArgs, R extends QueryMeta>(
@@ -134,19 +134,19 @@ export class Endpoints {
   ): Promise<R>
   call<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options?: CallOptions): Promise<R>
   call(operation: AnyOperation, args: RoutedArgs, options: CallOptions = {}): Promise<unknown> {
-    // The overloads pair a read with a read's arguments.
+    // The overloads guarantee that a read operation has read arguments.
     const asked = withToken(args, options.token)
     if (operation.access === 'read') return this.#callRead(operation, asked as ReadArgs, options)
     return this.#callOther(operation, asked, options)
   }
 
   /**
-   * The shared answer to a read of this datacenter, as long as the caller may have it; `MinQueryIndex` is left to its
-   * `wait()`.
+   * Returns the cached result of a local read, valid for as long as the token may see it. This does not block: use the
+   * result's `wait()` for `MinQueryIndex`.
    *
-   * @returns undefined where the answer cannot be shared (another datacenter, a read that must be fresher than what is
-   *   here, one sorted by distance) or the primary has to say who asks: use call()
-   * @throws HanseError of the operation
+   * @returns undefined if the result is not cacheable (another datacenter, local state too stale for the read, sorted
+   *   by distance) or the primary must resolve the token; use call() instead
+   * @throws HanseError from the operation
    */
   live<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): LiveAnswer<R> | undefined {
     if (!this.fresh(args) || askerOf(args) !== '' || elsewhere(operation, args, this.#site) !== undefined)
@@ -154,64 +154,67 @@ export class Endpoints {
     return this.#reads.now(operation, args)
   }
 
-  /** All that can be called by its name on the wire. */
+  /** All operations that can be called over RPC. */
   get operations(): Iterable<AnyOperation> {
     return this.#operations.values()
   }
 
-  /** Whether an operation changes something, by its name on the wire. */
+  /** Returns whether the operation with this RPC method name is a write. */
   isWrite(method: string): boolean {
     return this.#operations.get(method)?.access === 'write'
   }
 
-  /** Whether what is here may answer such a read, without asking the store. */
+  /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
   fresh(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
     return this.#reads.fresh(args)
   }
 
-  /** Places for those who wait for a change, for parts that let them wait themselves. */
+  /** The blocking query slots, for components that do their own blocking. */
   get places(): WaitPlaces {
     return this.#reads.places
   }
 
-  /** What an answer of this moment says of its freshness. */
+  /** Returns the current freshness metadata (known leader, last contact) for a response. */
   contact(): Contact {
     return this.#reads.contact()
   }
 
   /**
-   * The rights of a token, for parts that decide themselves (an agent's own services).
+   * Resolves a token's permissions, for components that do their own ACL checks, such as an agent's local services.
    *
-   * @param remoteAddress - from where the token came
+   * @param remoteAddress - address of the client that sent the token
    * @throws HanseError ACL_NOT_FOUND
    */
   rightsOf(token: string, remoteAddress?: string): Rights | Promise<Rights> {
     return this.#tokens.resolve(token, remoteAddress)
   }
 
-  /** As `rightsOf()`, by what the store says now: for actions outside of its transactions. @throws HanseError ACL_NOT_FOUND */
+  /**
+   * Like `rightsOf()`, but catches up with the store first. For actions outside a store transaction. @throws HanseError
+   * ACL_NOT_FOUND
+   */
   latestRightsOf(token: string, remoteAddress?: string): Promise<Rights> {
     return this.#latest(() => this.rightsOf(token, remoteAddress))
   }
 
   /**
-   * Calls back once when the rights of a token may have become others, or none, since rightsOf() told them.
+   * Calls back once when a token's permissions may have changed or been revoked since rightsOf() returned them.
    *
-   * @returns cancels
+   * @returns a function that cancels the subscription
    */
   onRightsChange(token: string, callback: () => void): () => void {
     return this.#tokens.onChange(token, callback)
   }
 
   /**
-   * One call from the wire: encoded arguments → encoded reply.
+   * Handles an incoming RPC call: decodes the arguments, runs the operation and encodes the reply.
    *
-   * @param context.remote - who calls, for the log
-   * @param context.client - whom limits treat as one, where that is not the address
-   * @param context.isServerOf - whether the caller has shown that it is a server of a datacenter, or of any; absent: it
-   *   has not
-   * @throws UnknownMethodError and codec errors, after which the stream is to be closed; otherwise the operation's
-   *   error, whose message travels as it is
+   * @param context.remote - the client's address, for logging
+   * @param context.client - the client's identity for limits, if it differs from the address
+   * @param context.isServerOf - whether the client has authenticated as a server of a given datacenter, or of any;
+   *   unset if it has not
+   * @throws UnknownMethodError and codec errors, after which the stream must be closed; otherwise the operation's
+   *   error, whose message is sent unchanged
    */
   async handle(method: string, body: Buffer, context: WireContext): Promise<Buffer> {
     const operation = this.#operations.get(method)
@@ -304,8 +307,9 @@ export class Endpoints {
       try {
         return await operation.run(this.#callContext(options, rights, rightsNow, isAskedAnew), args)
       } catch (error) {
-        // Nothing was written, and by now the tables hold all that was answered before the call: it is repeated with the rights
-        // of now. Should these change as well, it goes on, or a policy that is changed all the time would hold it up for ever.
+        // Nothing was written, and local state now includes every write acknowledged before the call, so retry with the
+        // current permissions. The retry has no ACL preconditions, or a frequently changing policy could block it
+        // forever.
         if (isAskedAnew || !stateError.is(error, 'STATE_GROUNDS_CHANGED')) throw error
       } finally {
         noteTime(operation.name, startedMs, this.#options)
@@ -313,7 +317,10 @@ export class Endpoints {
     }
   }
 
-  /** Rights as the store has them by now. Where it does not answer, what is here counts, as for reads. */
+  /**
+   * Resolves permissions after catching up with the store. If the store does not respond, local state is used, as for
+   * reads.
+   */
   async #latest(rightsNow: () => Rights | Promise<Rights>): Promise<Rights> {
     const rights = await rightsNow()
     if (rights === ALL_RIGHTS) return rights
@@ -326,14 +333,17 @@ export class Endpoints {
     return catchUp({ state, clock, freshness: ports.freshness }, QueryOptions.of())
   }
 
-  /** Whether a call for this datacenter would go to the primary only because a record is not here. */
+  /** Returns whether a local call would be forwarded to the primary only because a record is missing locally. */
   #mayBeMisrouted<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A): boolean {
     if (operation.missesRecord === undefined || this.datacenter === this.primaryDatacenter) return false
     const named = datacenterOf(args)
     return (named === '' || named === this.datacenter) && operation.missesRecord(args, this.#facts)
   }
 
-  /** As #forward(), for a read. What the primary says of a token in place of this datacenter gives its bearer rights here. */
+  /**
+   * Like #forward(), for reads. A token lookup that the primary serves for this datacenter grants permissions here, so
+   * the primary's identity is verified.
+   */
   async #forwardRead<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
@@ -346,13 +356,14 @@ export class Endpoints {
     if (sourceOf === undefined || !namesTokenBySecret(args) || datacenterOf(args) === datacenter) return send()
     const ask = async () => {
       const sent = send()
-      // The primary may be asked again, and by then the caller has waited as long as it wanted to.
+      // A retry must not block, because the client has already waited as long as it requested.
       asked = { ...args, MinQueryIndex: 0 }
       const bytes = await sent
       return { bytes, SourceRoots: sourceOf(decode(reply, bytes)) }
     }
     const heard = await this.#word.heard(ask, { wasGood: this.#tokens.wasGood(args.TokenID), own: false })
-    if (heard === undefined) throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the one that was copied' })
+    if (heard === undefined)
+      throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the primary that this datacenter replicated from' })
     return heard.bytes
   }
 
@@ -364,7 +375,7 @@ export class Endpoints {
   ): Promise<Buffer> {
     operation.checkSent?.(args, datacenter, this.#options.ports)
     const seen = this.#withForwardedToken(args)
-    // Who bears the token is for the other datacenter to say.
+    // The other datacenter resolves the token, so the client is identified by its address.
     const name = askerAt(remoteAddress)
     const send = (end: AbortSignal | undefined) =>
       this.#forwarder.forward(operation, seen, datacenter, { name, own, signal: end }).catch((error: unknown) => {
@@ -375,39 +386,39 @@ export class Endpoints {
     const waits = 'MinQueryIndex' in args && args.MinQueryIndex !== 0
     if (!waits) {
       const reply = await send(signal)
-      // Whoever names the primary reads there, too, and need not wait for the copy.
+      // A client that targets the primary explicitly also reads from it, so it need not wait for replication.
       const isWrittenForHere = operation.access === 'write' && datacenterOf(args) !== datacenter
       if (isWrittenForHere) await this.#options.ports.untilCopied?.(operation.name)
       return reply
     }
-    // Who waits elsewhere takes a place here too.
+    // A forwarded blocking query also uses a local slot.
     return this.places.during(name, signal, send)
   }
 
   /**
-   * Why another datacenter answers the bearer of a token as it answers everyone: the token is good here alone. Nothing is said of any
+   * Returns a note explaining that another datacenter treats a local token as anonymous. Returns undefined for any
    * other token.
    */
   localTokenNote(token: string, datacenter: string): string | undefined {
     if (datacenter === '' || datacenter === this.datacenter || !this.#tokens.isLocal(token)) return undefined
-    return `this token is local to "${this.datacenter}": "${datacenter}" does not know it, and answers as without a token`
+    return `this token is local to "${this.datacenter}": "${datacenter}" does not know it and treats the request as anonymous`
   }
 
   /**
-   * How long someone waits for a change, without jitter.
+   * Returns the timeout of a blocking query, without jitter.
    *
-   * @param maxQueryTimeNs - as asked for; 0 for the default
+   * @param maxQueryTimeNs - the requested wait time; 0 for the default
    */
   cappedWaitMs(maxQueryTimeNs: number): number {
     return this.#reads.cappedWaitMs(maxQueryTimeNs)
   }
 
-  /** As `cappedWaitMs()`, but stretched by chance, so that many waits do not end together. */
+  /** `cappedWaitMs()` plus jitter, so that blocking queries do not all time out at once. */
   waitMs(maxQueryTimeNs: number): number {
     return this.#reads.waitMs(maxQueryTimeNs)
   }
 
-  /** @param areLatest - the rights were asked anew just now, so a write is not bound to the records that they are made of */
+  /** @param areLatest - the permissions were just resolved again, so writes need no ACL preconditions */
   #callContext(
     options: CallOptions,
     rights: Rights,

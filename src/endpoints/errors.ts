@@ -1,13 +1,13 @@
 /**
- * Errors of the operations: what a request lacks, where it could not be sent, what is not served.
+ * Errors of the RPC operations: invalid requests, forwarding failures and unsupported features.
  *
- * Texts that Consul's clients match on stay as they are, byte for byte.
+ * Texts that Consul's clients match on must stay identical, byte for byte.
  */
 import { errorTable } from '#base'
 
-/** Names that one message has; of more only the number is told. */
+/** Maximum names listed in a message. The rest are only counted. */
 const MAX_NAMES_SHOWN = 8
-/** The same where the next step deletes what is named. */
+/** The higher limit for names that the operator's next step would delete. */
 const MAX_NAMES_AT_STAKE = 100
 
 function someOf(names: readonly string[], shown = MAX_NAMES_SHOWN): string {
@@ -29,59 +29,61 @@ export const endpointError = errorTable({
   CALLER_DATACENTER_UNKNOWN: {
     status: 409,
     message: ({ callers, servers }: { callers: string; servers: readonly string[] }) =>
-      `Cannot write an intention about callers ${callers}: servers in the federation cannot enforce it: ${someOf(servers)}`,
+      `Cannot write an intention with source ${callers}: some servers in the federation cannot enforce it: ${someOf(servers)}`,
     hint: () =>
-      'upgrade these servers, or name the callers without a datacenter; a datacenter that was not heard of yet may only need time; a server that is gone for good is forgotten with "hanse force-leave"',
+      'upgrade these servers, or omit the source datacenter; a datacenter that has not been seen yet may only need more time; remove a permanently failed server with "hanse force-leave"',
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   NO_CLUSTER_LEADER: {
     status: 500,
     message: (_: Record<never, never>) => 'No cluster leader',
-    hint: () => 'Ask again in a few seconds; "hanse operator raft list-peers -stale" shows the servers',
+    hint: () => 'Retry in a few seconds; "hanse operator raft list-peers -stale" lists the servers',
   },
   DATACENTER_NAME_TAKEN: {
     status: 409,
     message: ({ datacenter, holder, refused }: { datacenter: string; holder: string; refused: string }) =>
-      `Datacenter name "${datacenter}" is taken: it belongs to ${holder}; refused: ${refused}`,
+      `Datacenter name "${datacenter}" is taken: it belongs to ${holder}; rejected: ${refused}`,
     hint: () => 'give each datacenter of the federation its own name (setting "datacenter")',
   },
   PRIMARY_NOT_OFFERED: {
     status: 400,
     message: ({ asked, offered }: { asked: string; offered: string }) =>
-      `Cannot follow primary of cluster "${asked}": ${offered === '' ? 'the primary is the one that is copied already' : `the primary is of cluster "${offered}"`}`,
+      `Cannot follow primary of cluster "${asked}": ${offered === '' ? 'this datacenter already replicates from the current primary' : `the primary belongs to cluster "${offered}"`}`,
     hint: () => 'see `hanse federation status`',
   },
   PRIMARY_CHANGED: {
     status: 409,
     message: ({ primary }: { primary: string }) =>
-      `Cannot follow primary "${primary}" yet: its data are others than when this was asked for`,
-    hint: () => 'see whether it has lost them; if it is to be followed all the same, repeat the command',
+      `Cannot follow primary "${primary}" yet: its data set has changed since the command was issued`,
+    hint: () => 'check whether the primary has lost its data; to follow it anyway, repeat the command',
   },
   PRIMARY_REFUSES: {
     status: 403,
     message: ({ primary, reason }: { primary: string; reason: string }) =>
-      `Cannot keep what is here: primary "${primary}" refuses the token, so give one of its own with -primary-token-file: ${reason}`,
-    hint: () => 'repeat the command with -primary-token-file FILE, which holds a management token of the primary',
+      `Cannot keep the local data: primary "${primary}" denied the token; pass one of the primary's tokens with -primary-token-file: ${reason}`,
+    hint: () =>
+      'repeat the command with -primary-token-file FILE, where FILE contains a management token of the primary',
   },
   PRIMARY_HAS_OTHERS: {
     status: 409,
     message: ({ primary, names }: { primary: string; names: readonly string[] }) =>
-      `Cannot keep all that is here: primary "${primary}" has something else under the same name: ${someOf(names, MAX_NAMES_AT_STAKE)}`,
+      `Cannot keep all local data: primary "${primary}" has different objects with the same names: ${someOf(names, MAX_NAMES_AT_STAKE)}`,
     hint: () =>
-      'make them in the primary what they should be, then follow it without -keep; until then nothing is deleted here',
+      'update these objects in the primary as needed, then follow it without -keep; nothing is deleted locally until then',
   },
   KEEP_UNFINISHED: {
     status: 409,
     message: ({ primary }: { primary: string }) =>
-      `Cannot follow primary "${primary}" without -keep yet: an attempt with it may not have ended, and tokens of this datacenter alone need what it keeps`,
+      `Cannot follow primary "${primary}" without -keep yet: an earlier attempt with -keep may not have finished, and local tokens depend on the objects that it preserves`,
     hint: () =>
-      'repeat it with -keep; or run the same again, and these tokens lose what only this datacenter has, and those that would lose a denial are deleted',
+      'repeat the command with -keep; or repeat it unchanged, in which case local tokens lose the policies and roles that exist only in this datacenter, and tokens that would lose a deny rule are deleted',
   },
   SERVERS_ONLY: {
     status: 403,
     message: ({ operation, datacenter, remote }: { operation: string; datacenter: string; remote: string }) =>
-      `Permission denied: only servers${datacenter === '*' ? '' : ` of datacenter "${datacenter}"`} may call ${operation}: ${remote} has shown no certificate of one`,
-    hint: () => 'the certificate of a server has the name server.<datacenter>.<domain>: hanse tls cert create -server',
+      `Permission denied: only servers${datacenter === '*' ? '' : ` of datacenter "${datacenter}"`} may call ${operation}: ${remote} did not present such a server certificate`,
+    hint: () =>
+      'a server certificate has the name server.<datacenter>.<domain>; create one with: hanse tls cert create -server',
   },
   PEER_NOT_FOUND: {
     status: 500,
@@ -101,18 +103,20 @@ export const endpointError = errorTable({
   NO_SUCH_PEER: {
     status: 500,
     message: (_: Record<never, never>) => 'cannot find peer',
-    hint: () => 'the lead goes to another server that is alive; "hanse operator raft list-peers" shows them',
+    hint: () =>
+      'leadership can be transferred only to another live server; "hanse operator raft list-peers" lists the servers',
   },
   LEAD_NOT_TAKEN: {
     status: 500,
-    message: ({ node }: { node: string }) => `Cannot hand the lead to server "${node}": another server has taken it`,
-    hint: () => 'look at the log of that server, then try again',
+    message: ({ node }: { node: string }) =>
+      `Cannot transfer leadership to server "${node}": another server became the leader`,
+    hint: () => 'check the log of that server, then try again',
   },
   CHANGED_MEANWHILE: {
     status: 409,
     message: ({ what, index, over }: { what: string; index: number; over: number }) =>
-      `Cannot write ${what} over index ${over}: ${index === 0 ? 'there is none' : `it has index ${index}`}`,
-    hint: () => 'read it again, and repeat the change on what is there',
+      `Cannot write ${what} over index ${over}: ${index === 0 ? 'it does not exist' : `its current index is ${index}`}`,
+    hint: () => 'read it again and reapply the change to the current version',
   },
   REMOTE_ERROR: { status: 500, message: ({ text }: { text: string }) => text },
   REMOTE_REFUSED: { status: 403, message: ({ text }: { text: string }) => text },
@@ -148,13 +152,13 @@ export const endpointError = errorTable({
   TOO_MANY_WAITERS: {
     status: 429,
     message: ({ limit }: { limit: number }) =>
-      `Cannot go on waiting for a change: ${limit} requests wait, that is the limit, and most of them are of this client`,
-    hint: () => 'Open fewer watches, close those that nobody reads, or spread them over servers',
+      `Too many blocking queries: the limit of ${limit} is reached, and this client has the largest share`,
+    hint: () => 'Open fewer watches, close unused watches, or spread them across servers',
   },
   TOKEN_NOT_CHECKED: {
     status: 503,
     message: ({ reason }: { reason: string }) => `Cannot check the token with the primary datacenter: ${reason}`,
-    hint: () => 'ask again; with acl.enable_token_replication a secondary knows the tokens by itself',
+    hint: () => 'retry the request; with acl.enable_token_replication a secondary datacenter resolves tokens locally',
   },
   EVENTS_NOT_SERVED: {
     status: 500,
@@ -162,6 +166,6 @@ export const endpointError = errorTable({
   },
   REQUEST_CANCELLED: {
     status: 500,
-    message: ({ operation }: { operation: string }) => `Cannot finish ${operation}: the caller has gone`,
+    message: ({ operation }: { operation: string }) => `Cannot finish ${operation}: the client cancelled the request`,
   },
 })

@@ -1,8 +1,8 @@
 /**
- * What `?filter=` may name: the fields of each record that a list can be narrowed by.
+ * The fields of each record type that `?filter=` expressions can select.
  *
- * Written down, not derived from the schemas: what may be filtered by is a promise to users, as Consul's API pages list
- * it, and a field that travels is not thereby promised.
+ * They are listed explicitly instead of derived from the schemas. Filterable fields are a public contract, as listed in
+ * Consul's API documentation, and not every field on the wire is part of it.
  */
 import type { FilterFields } from '#codec'
 
@@ -122,7 +122,7 @@ export const nodeInfoFields: FilterFields = {
   TaggedAddresses: 'map',
 }
 
-/** What entries of all kinds have. */
+/** Fields common to all config entry kinds. */
 export const configEntryFields: FilterFields = {
   CreateIndex: 'number',
   Kind: 'string',

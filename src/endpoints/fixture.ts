@@ -1,6 +1,6 @@
 /**
- * For tests: datacenters with real state over an engine in memory, joined by a router that carries encoded calls from
- * one to the other as the wire does.
+ * Test fixture: datacenters with real state on an in-memory engine, connected by a router that passes encoded RPC calls
+ * between them.
  */
 import { type Duplex, duplexPair } from 'node:stream'
 import { type Clock, type Logger, Metrics, messageOf, seededRandom, silentLogger, systemClock } from '#base'
@@ -16,7 +16,7 @@ import { serveSnapshot } from './snapshot/snapshot-stream.ts'
 
 export const KEY = 'I8pGpYyHEpzLyYLkqHXoM97qQ4ySsT3LIGJkg/8eHxM='
 
-/** A keyring of one pool that holds one key. */
+/** A fake keyring for one pool, holding a single key. */
 function keyring(nodes: number): KeyOperations {
   const done = async (): Promise<KeyringResult> => ({
     messages: {},
@@ -32,52 +32,52 @@ function keyring(nodes: number): KeyOperations {
   return { list: done, install, use: done, remove: done }
 }
 
-/** A datacenter under test, with what it did to others. */
+/** A datacenter under test, with a record of its outgoing calls. */
 export interface Datacenter {
   readonly name: string
   readonly endpoints: Endpoints
   readonly state: State
   readonly metrics: Metrics
-  /** What this datacenter sent to others. */
+  /** Requests forwarded to other datacenters. */
   readonly sent: ForwardRequest[]
-  /** Events that were fired here. */
+  /** User events fired in this datacenter. */
   readonly events: { readonly name: string; readonly payload: Buffer }[]
 }
 
-/** Several datacenters that reach each other, and the ways in which a test can disturb them. */
+/** A set of connected datacenters, with controls for fault injection. */
 export interface Federation {
   of(name: string): Datacenter
-  /** Datacenters that do not answer. */
+  /** Datacenters that do not respond. */
   readonly silent: Set<string>
-  /** Datacenter → IDs of its servers that live, as all others see them. */
+  /** Datacenter → IDs of its live servers, as seen by all other datacenters. */
   readonly alive: Map<string, readonly string[]>
-  /** Operations that other datacenters answer with an error, and its text. */
+  /** RPC method → error text that other datacenters return for it. */
   readonly failing: Map<string, string>
-  /** Servers that do not know intentions about callers of one datacenter. */
+  /** Servers that do not support intentions with a source datacenter. */
   readonly unaware: FederatedServer[]
-  /** Datacenters of which no server has been heard yet. */
+  /** Datacenters with no server seen yet. */
   readonly unheard: string[]
   close(): Promise<void>
 }
 
-/** What a test sets for all datacenters. */
+/** Options that apply to all datacenters. */
 export interface FederationOptions {
   readonly clock?: Clock
   readonly log?: Logger
   readonly limits?: EndpointsOptions['limits']
   readonly operations?: EndpointsOptions['operations']
   readonly minSessionTtlMs?: number
-  /** Of the IDs that are made: federations with different ones make no equal IDs. */
+  /** Seed for generated IDs. Federations with different seeds generate different IDs. */
   readonly seed?: number
-  /** Access control, with rules denying by default where it is enabled. */
+  /** ACL settings. When ACLs are enabled, the default is to deny. */
   readonly acl?: Partial<AclPort>
-  /** Where the datacenters are stored; a store in memory for each unless it is given, which its maker closes. */
+  /** Storage engine for all datacenters, which the test must close. By default each has its own in-memory engine. */
   readonly engine?: Engine
-  /** As `engine`, for single datacenters by their names. */
+  /** Like `engine`, per datacenter name. */
   readonly engines?: Readonly<Record<string, Engine>>
 }
 
-/** The first name is the primary. */
+/** Creates a test federation. The first name is the primary. */
 export async function federation(names: readonly string[], options: FederationOptions = {}): Promise<Federation> {
   const members = new Map<string, Datacenter>()
   const silent = new Set<string>()

@@ -1,5 +1,5 @@
 /**
- * Calls that another datacenter does: sent there as bytes, with the text of its errors kept.
+ * Forwards RPC calls to other datacenters as encoded bytes, preserving the text of their errors.
  *
  * Source: docs/protocol/rpc.md §6 to §9.
  */
@@ -25,10 +25,10 @@ import type { ForwardRequest, Ports, Router } from './ports.ts'
 import { RemoteWaits } from './remote-waits.ts'
 import { forwardedWait, type Waits } from './waits.ts'
 
-/** Added to the error of another datacenter, once per hop. */
+/** Prefix added to a remote error, once per hop. */
 const HOP_PREFIX = 'rpc error making call: '
 
-/** What the primary is asked about a token that is not here. */
+/** The call that resolves a token in the primary when it is missing locally. */
 const TOKEN_READ: WireCall<ACLTokenGetRequest, ACLTokenResponse> = {
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
@@ -43,7 +43,7 @@ const TOKEN_READ_TIMEOUT_MS = 10_000
 const PING_TIMEOUT_MS = 5_000
 const NS_PER_MS = 1e6
 
-/** The parts of an operation that are needed to send a call to another datacenter. */
+/** The fields of an operation that are needed to forward a call. */
 export interface Forwarded<A> {
   readonly name: string
   readonly access: string
@@ -52,11 +52,11 @@ export interface Forwarded<A> {
   checkSent?(args: A, datacenter: string, ports: Ports): void
 }
 
-/** For whom a call is sent, and until when. */
+/** The client that a call is forwarded for, and its cancellation signal. */
 export interface Asker {
-  /** By which places for waits are shared fairly. */
+  /** Key for sharing blocking query slots fairly. */
   readonly name: string
-  /** Whether this server asks for itself. */
+  /** Whether this is the server's own call. */
   readonly own: boolean
   readonly signal: AbortSignal | undefined
 }
@@ -73,12 +73,12 @@ export class Forwarder {
   }
 
   /**
-   * Asks the primary about a token that is not here. Its store has to confirm the answer: a server that is cut off from there
-   * would know tokens that are revoked.
+   * Resolves a token in the primary. The read is consistent, because a primary server that is cut off from its store
+   * could still return revoked tokens.
    *
-   * @param wasGood - whether the token was good a moment ago. Then any server that still hears of changes may confirm it, so that
-   *   its bearer does not wait for a store that does not answer; and the call is this server's own, so that no crowd of clients keeps
-   *   it from hearing that the token was revoked
+   * @param wasGood - whether the token was valid a moment ago. If so, any server that still receives changes may
+   *   confirm it, so the client does not wait for an unresponsive store. The call also counts as the server's own, so
+   *   that client load cannot delay a revocation.
    */
   async askAboutToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
     const ask = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {
@@ -102,13 +102,13 @@ export class Forwarder {
     return ask({ RequireConsistent: true })
   }
 
-  /** Asks a datacenter for its roots, by which a primary is known. */
+  /** Fetches a datacenter's CA roots, which identify a primary. */
   askRoots(datacenter: string, own: boolean): Promise<IndexedCARoots> {
     const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own }
     return this.ask(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)
   }
 
-  /** Whether a datacenter answers anything at all. */
+  /** Returns whether a datacenter responds at all, even with an error. */
   async answers(datacenter: string): Promise<boolean> {
     const body = encode(EmptyReadRequest, EmptyReadRequest.of())
     const ping = { datacenter, method: 'Status.Ping', body, timeoutMs: PING_TIMEOUT_MS, repeatable: true, own: true }
@@ -131,9 +131,9 @@ export class Forwarder {
   }
 
   /**
-   * Sends an operation as the caller asked for it.
+   * Forwards an operation on behalf of a client.
    *
-   * @param args - with the token that may leave this datacenter
+   * @param args - must contain a token that may leave this datacenter
    * @returns the encoded reply
    */
   forward<A extends object>(operation: Forwarded<A>, args: A, datacenter: string, from: Asker): Promise<Buffer> {
@@ -149,7 +149,7 @@ export class Forwarder {
     return this.#remoteWaits.ask({ datacenter, method, body, consistent, asker }, signal, send)
   }
 
-  /** Sends a call to another datacenter; the text of its error gets the prefix of a hop. */
+  /** Sends a call to another datacenter and adds the hop prefix to a remote error. */
   async #send(request: ForwardRequest): Promise<Buffer> {
     try {
       return await this.#router.forward(request)

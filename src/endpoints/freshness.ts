@@ -1,12 +1,13 @@
 /**
- * How fresh an answer must be, and what is said of it: Consul's consistency modes over tables that follow a store.
+ * Consul's consistency modes, implemented over in-memory tables that replicate a store.
  *
- * - `consistent`: everything that any server answered before is in it, always by a round to the store.
- * - default: from memory as long as that is known to be no older than two seconds, else as `consistent`; where the store
- *   does not answer, from memory all the same: the answer says how old that may be, and that no leader is known.
- * - `stale`: from memory however old, at most `max_stale` where that is given, else as `consistent`.
+ * - `consistent`: includes every write that any server acknowledged earlier. Always makes a round trip to the store.
+ * - default: served from memory if that is known to be at most two seconds old, otherwise like `consistent`. If the
+ *   store does not respond, it is served from memory anyway, and the response reports its possible age and that no
+ *   leader is known.
+ * - `stale`: served from memory at any age. If memory is older than a given `max_stale`, like `consistent`.
  *
- * With a store that one process has open, memory is never old and nothing of this costs anything.
+ * With a single-process store, memory is never stale and none of this has any cost.
  */
 import { type Clock, sleep } from '#base'
 import type { QueryMeta } from '#codec'
@@ -15,15 +16,15 @@ import { endpointError } from './errors.ts'
 import type { ReadArgs } from './operation.ts'
 import type { Freshness } from './ports.ts'
 
-/** A read without `stale` is answered from memory that is at most so old. */
+/** Maximum staleness of a read in the default consistency mode. */
 export const DEFAULT_STALENESS_MS = 2_000
-/** A store that has not answered for so long is not waited for by default reads. */
+/** Default reads stop waiting for a store that has not responded for this long. */
 export const SILENT_MS = 5_000
 const NS_PER_MS = 1e6
 
 type Mode = Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>
 
-/** Whether what is in memory may answer. */
+/** Returns whether in-memory state is fresh enough for the consistency mode. */
 export function freshEnough(freshness: Freshness | undefined, mode: Mode): boolean {
   if (mode.RequireConsistent) return false
   if (!freshness) return true
@@ -36,9 +37,9 @@ export function freshEnough(freshness: Freshness | undefined, mode: Mode): boole
 }
 
 /**
- * Brings memory up to what the store has, for a read that it is not fresh enough for.
+ * Catches in-memory state up with the store, for a read that needs fresher data.
  *
- * @throws NO_CLUSTER_LEADER where the store does not answer, and the caller wants no answer then
+ * @throws NO_CLUSTER_LEADER if the store does not respond and the consistency mode allows no fallback
  */
 export async function catchUp(
   {
@@ -55,7 +56,7 @@ export async function catchUp(
     return
   }
   const waitMs = SILENT_MS - (freshness?.lastContactMs() ?? 0)
-  // Whoever follows the store asks it again and again; a question more from every read would only pile up.
+  // The store watcher is already retrying, and one more request per read would only pile up.
   if (waitMs <= 0) return
   const done = new AbortController()
   const answered = state.consistent().catch(() => {})
@@ -63,7 +64,7 @@ export async function catchUp(
   done.abort()
 }
 
-/** What an answer says of its freshness. */
+/** The freshness metadata of a response: known leader and last contact. */
 export interface Contact {
   readonly knownLeader: boolean
   /** Whole milliseconds. */
@@ -77,10 +78,10 @@ export function contactOf(freshness: Freshness | undefined): Contact {
   return knownLeader && lastContactMs === 0 ? ALWAYS_FRESH : { knownLeader, lastContactMs }
 }
 
-/** The freshness of shared answers. It is always the same object, so that it can be recognised by identity. */
+/** The freshness of cached results. It is a singleton, so that it can be compared by identity. */
 export const ALWAYS_FRESH: Contact = { knownLeader: true, lastContactMs: 0 }
 
-/** A reply that says how fresh it is. */
+/** Adds freshness metadata to a reply. */
 export function stamped<R extends QueryMeta>(reply: R, contact: Contact): R {
   if (contact === ALWAYS_FRESH) return reply
   return { ...reply, KnownLeader: contact.knownLeader, LastContact: contact.lastContactMs * NS_PER_MS }

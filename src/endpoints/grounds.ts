@@ -1,17 +1,22 @@
 /**
- * The grounds of a token's rights: the records that say what it may do. A write is committed only while they are as they
- * were when the rights were asked; else these are asked anew, when everything is here that was answered before the call. So a
- * token that was deleted, or lost a right, changes nothing any more, at a server that has not heard of it either.
+ * ACL preconditions for writes: the token, role and policy records that a token's permissions derive from.
+ *
+ * A write commits only if these records are unchanged since it was authorized. Otherwise the server catches up with the
+ * store and authorizes it again. A token that was deleted or lost a permission therefore cannot write, even through a
+ * server that has not seen the change yet.
  */
 import type { State, Watch } from '#state'
 
-/** Most roles, and most policies, that a write relies on. Changes of further ones count as soon as this server hears of them. */
+/**
+ * Maximum roles, and maximum policies, used as preconditions. Changes to any others take effect once this server
+ * receives them.
+ */
 const MAX_LINKS = 32
 
-/** What an operation may do with the tables. */
+/** The subset of `State` that an operation may use. */
 export type CallState = Pick<State, 'read' | 'write' | 'consistent' | 'index'>
 
-/** Reads the token, its roles, and the policies of all these. */
+/** Returns a watch on the token, its roles, and the policies of both. */
 export function groundsOf(state: Pick<State, 'read'>, accessor: string): Watch {
   return state.read((tx) => {
     const token = tx.aclTokens.get(accessor)
@@ -22,8 +27,8 @@ export function groundsOf(state: Pick<State, 'read'>, accessor: string): Watch {
 }
 
 /**
- * The state as a caller with such rights may change it. What a call has begun to write goes on, whatever becomes of its
- * rights; before that, write() throws STATE_GROUNDS_CHANGED where they have to be asked anew.
+ * Wraps the state so that a call's first write has ACL preconditions: write() throws STATE_GROUNDS_CHANGED if the call
+ * must be authorized again. After the first write succeeds, the call continues even if its permissions change.
  */
 export function onGrounds(state: State, grounds: Watch): CallState {
   let begun = false

@@ -1,6 +1,6 @@
 /**
- * endpoints/: every operation by its wire name, and the one way in for all of them: routing, blocking, consistency,
- * shared answers.
+ * endpoints/: all RPC operations by method name, and their dispatcher: routing, blocking queries, consistency and the
+ * query cache.
  */
 export * as acl from './acl/acl.ts'
 export { readInParts } from './acl/batch-reads.ts'

@@ -1,5 +1,5 @@
 /**
- * All operations that are called Internal.* on the wire, whatever they are about.
+ * Re-exports all operations of the Internal.* RPC service.
  */
 export { catalogOverview } from './catalog/catalog-overview.ts'
 export { nodeDump, nodeInfo, serviceDump } from './catalog/dumps.ts'

@@ -1,9 +1,9 @@
 /**
- * Live answers: one shared answer per question, good until something that it read changes.
+ * The query cache: one shared result per query, invalidated when any state that it read changes.
  *
- * All who ask the same question get the same object and the same rendered bytes; all who wait for its change wait on
- * one run of the query. An answer is forgotten when it changes, when others are used more (bounded by count and by
- * bytes), but never taken from those who hold or wait for it.
+ * Identical queries share one result object and its rendered bytes, and all blocking queries on it share one
+ * re-execution. A result is dropped when it is invalidated or by LRU eviction (bounded by count and by bytes), but
+ * stays usable for requests that hold it or block on it.
  */
 import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
@@ -13,13 +13,13 @@ import { type Rendered, Renderings, textBytes } from './renderings.ts'
 import { HeldValidity, type Standing, type Validity, WatchedValidity } from './validity.ts'
 import { askerAt, type ParkedWait, WaitPlaces } from './wait-places.ts'
 
-/** How much memory answers may take, and how many requests may wait for a change. */
+/** Limits on the size of the query cache and on the number of blocking queries. */
 export interface LiveLimits {
-  /** Answers kept for those who ask next. */
+  /** Maximum number of cached results. */
   readonly answers: number
-  /** Memory for the cached answers: their keys, arguments, replies and renderings. */
+  /** Maximum memory for cached results: their keys, arguments, replies and renderings. */
   readonly answerBytes: number
-  /** Requests that wait for a change, over all questions and clients. */
+  /** Maximum number of blocked requests, across all queries and clients. */
   readonly parkedWaiters: number
 }
 
@@ -30,57 +30,60 @@ const ITEM_BYTES = 256
 /** A reply counts for at most this share of the cache, so that a very long list can still be cached. */
 const MAX_REPLY_SHARE = 1 / 8
 
-/** Waiters answered per turn of the event loop, so that waking thousands does not hold up everything else. */
+/** Waiters woken per event-loop tick, so that waking thousands does not starve other work. */
 const WAKE_CHUNK = 128
 
-/** How long a request waits for a change, and who asks: waits of one asker share its places. */
+/** The timeout of a blocking query, and the client whose slots it counts against. */
 export interface WaitOptions {
   readonly timeoutMs: number
   readonly asker: string
 }
 
 export interface ChangeOptions {
-  /** For messages: the operation's name. */
+  /** The operation name, for error messages. */
   readonly operation: string
   readonly timeoutMs: number
   readonly remoteAddress?: string | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-/** How a wait ends: by one call. It is no promise, because thousands of requests wait, and wake, at the same time. */
+/**
+ * Completion callbacks of a blocking query; exactly one is called. Callbacks are cheaper than promises when thousands
+ * of requests block and wake together.
+ */
 export interface WaitEnd<R> {
-  /** Gets the answer that has changed or, when the time is over, the one that there is. */
+  /** Receives the changed result, or the current result on timeout. */
   ended(answer: LiveAnswer<R>): void
-  /** Gets TOO_MANY_WAITERS, or what the query throws. */
+  /** Receives TOO_MANY_WAITERS or the query's error. */
   failed(error: unknown): void
 }
 
-/** An answer that knows when it is out of date. */
+/** A cached query result that tracks its own validity. */
 export interface LiveAnswer<R> {
   /** The reply with its QueryMeta. It is shared and must not be changed. */
   readonly reply: R
-  /** The highest index that changed what it read, at least 1. */
+  /** The highest index that modified the state read by the query, at least 1. */
   readonly index: number
   readonly validity: Validity
-  /** What `make` gives, made once per format as long as few formats are asked for, and kept with the answer. */
+  /** Renders the reply with `make`, memoized for the most recently used formats. */
   bytes(format: string, make: (reply: R) => Rendered): Rendered
   /**
-   * Waits until the index of the answer is above `minIndex`, which it must not be now.
+   * Blocks until the result's index exceeds `minIndex`. The current index must not exceed it already.
    *
-   * @param remoteAddress - of who asks, by which places for waits are shared fairly
-   * @returns a function that gives the wait up: then `end` is not called
+   * @param remoteAddress - the client's address, used to share blocking query slots fairly
+   * @returns a function that cancels the wait without calling `end`
    */
   wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitEnd<R>): () => void
 }
 
 export interface Question<R extends QueryMeta> {
-  /** The text that identifies the question. */
+  /** The cache key. */
   readonly key: string
-  /** For messages: the operation's name. */
+  /** The operation name, for error messages. */
   readonly operation: string
-  /** Whether the answer is never shared, because it depends on more than its reading tells (distances). */
+  /** Whether the result is uncacheable because it depends on data that its watch does not cover (distances). */
   readonly volatile: boolean
-  /** The arguments that `run` keeps in memory, including those that are not in the key. */
+  /** The arguments that `run` retains in memory, including any that are not in the key. */
   readonly args?: object
   run(): Reading<R>
 }
@@ -114,14 +117,14 @@ class Answer<R extends QueryMeta> implements LiveAnswer<R> {
   }
 }
 
-/** Decides how long a caller may use a shared answer, and how it waits for the next one. */
+/** Determines how long a token may use a cached result, and how it blocks for the next result. */
 export interface Hold<R> extends Standing {
   wait: LiveAnswer<R>['wait']
 }
 
 /**
- * A shared answer in the hands of one caller: for that one it is over also when the caller's token, or what this may do, has
- * changed. Whatever a caller makes of the answer and keeps is to be kept with this object's validity.
+ * A cached result as seen by one token: also invalidated when the token or its permissions change. Anything derived
+ * from the result must be cached with this object's validity.
  */
 export class HeldAnswer<R> implements LiveAnswer<R> {
   readonly wait: LiveAnswer<R>['wait']
@@ -153,7 +156,7 @@ interface KeptAnswer {
   bytes: number
 }
 
-/** A request that waits. A class, because thousands are made at once. */
+/** A blocked request. It is a class because thousands are allocated at once. */
 class Waiter implements ParkedWait {
   readonly group: Group
   readonly minIndex: number
@@ -187,7 +190,7 @@ class Waiter implements ParkedWait {
   }
 }
 
-/** Those who wait on one question. */
+/** All requests blocked on the same query. */
 interface Group {
   readonly question: Question<QueryMeta>
   readonly waiters: Set<Waiter>
@@ -195,13 +198,13 @@ interface Group {
   unwatch: () => void
 }
 
-/** Keeps the answers that are asked for most, and the requests that wait for them to change. */
+/** LRU cache of query results, with the requests that are blocked on them. */
 export class LiveAnswers {
   readonly #clock: Clock
   readonly places: WaitPlaces
   readonly #metrics: Metrics
   readonly #limits: LiveLimits
-  /** The answers that are kept, in the order of their last use, the oldest first. */
+  /** Cached results in LRU order, least recently used first. */
   readonly #kept = new Map<string, KeptAnswer>()
   readonly #groups = new Map<string, Group>()
   #keptBytes = 0
@@ -214,28 +217,28 @@ export class LiveAnswers {
     this.places = new WaitPlaces({ metrics: options.metrics, limit: options.limits.parkedWaiters })
   }
 
-  /** Answers kept, for tests and metrics. */
+  /** The number of cached results, for tests and metrics. */
   get size(): number {
     return this.#kept.size
   }
 
-  /** The number of requests that wait now. */
+  /** The number of currently blocked requests. */
   get parked(): number {
     return this.#parked
   }
 
-  /** The current answer, from those kept or made now. @throws what the query throws */
+  /** Returns the cached result, running the query on a miss. @throws the query's error */
   get<R extends QueryMeta>(question: Question<R>): LiveAnswer<R> {
     return this.#current(question)
   }
 
-  /** The current answer, for what is made from it. @throws what the query throws */
+  /** Returns the current result as a `Reading`, for derived queries. @throws the query's error */
   read<R extends QueryMeta>(question: Question<R>): Reading<R> {
     const { reply, index, watch } = this.#current(question)
     return { value: reply, index, watch }
   }
 
-  /** Waits as LiveAnswer.wait() does. @throws what the query throws */
+  /** Blocks like LiveAnswer.wait(). @throws the query's error */
   wait<R extends QueryMeta>(
     question: Question<R>,
     minIndex: number,
@@ -243,7 +246,7 @@ export class LiveAnswers {
     end: WaitEnd<R>,
   ): () => void {
     const group = this.#groupOf(question, this.#current(question))
-    // What the group answers is of this question.
+    // The cast is safe because the group only delivers results of this query.
     const waiter = new Waiter(this, group, minIndex, asker, end as WaitEnd<QueryMeta>)
     waiter.timer = this.#clock.after(timeoutMs, () => waiter.finish())
     group.waiters.add(waiter)
@@ -252,7 +255,7 @@ export class LiveAnswers {
     return () => void this.leave(waiter)
   }
 
-  /** Takes a request out of those that wait. @returns false where it had left */
+  /** Removes a waiter. @returns false if it was already removed */
   leave(waiter: Waiter): boolean {
     const { group } = waiter
     if (!group.waiters.delete(waiter)) return false
@@ -266,7 +269,7 @@ export class LiveAnswers {
     return true
   }
 
-  /** Counts by how many bytes the renderings of an answer have grown, if it is still kept. */
+  /** Accounts for the growth of a result's renderings, if the result is still cached. */
   rendered(key: string, answer: Answer<QueryMeta>, bytes: number): void {
     const kept = this.#kept.get(key)
     if (kept?.answer !== answer) return
@@ -296,7 +299,7 @@ export class LiveAnswers {
     const unwatch = answer.watch.onFire(() => {
       if (this.#kept.get(key)?.answer === answer) this.#drop(key)
     })
-    // A reply that is only filtered further, or read by DNS, is never rendered.
+    // Estimate the reply's size, because a reply that is only filtered further or read by DNS is never rendered.
     const replyBytes = Math.min(itemsOf(answer.reply) * ITEM_BYTES, this.#limits.answerBytes * MAX_REPLY_SHARE)
     const bytes = textBytes(key) + textBytes(JSON.stringify(args) ?? '') + replyBytes
     this.#kept.set(key, { answer, unwatch, bytes })
@@ -330,7 +333,7 @@ export class LiveAnswers {
     return group
   }
 
-  /** Runs the query again when its answer changes; all changes of one turn of the event loop at once. */
+  /** Reruns the query when its result is invalidated, coalescing all changes of one event-loop tick. */
   #watch(group: Group): void {
     group.unwatch = group.answer.watch.onFire(() => setImmediate(() => this.#renew(group)))
   }
@@ -358,9 +361,9 @@ export class LiveAnswers {
 }
 
 /**
- * The answer once its index is above `minIndex`, or the current one when the time is over: for those who want a promise.
+ * Promise form of a blocking query: resolves once the index exceeds `minIndex`, or with the current result on timeout.
  *
- * @throws HanseError TOO_MANY_WAITERS, REQUEST_CANCELLED; what the query throws
+ * @throws HanseError TOO_MANY_WAITERS, REQUEST_CANCELLED; the query's error
  */
 export async function changed<R>(
   answer: LiveAnswer<R>,
@@ -383,12 +386,12 @@ export async function changed<R>(
 const itemsOf = (reply: object): number =>
   Object.values(reply).reduce((sum: number, field) => sum + (Array.isArray(field) ? field.length : 0), 0)
 
-/** A key begins with its operation's name, so what stands under it is an answer of that operation. */
+/** The cast is safe because a key starts with the operation name, which determines the reply type. */
 function ofQuestion<R extends QueryMeta>(answer: Answer<QueryMeta>): Answer<R> {
   return answer as Answer<R>
 }
 
-/** Does `task` for every item, a chunk per turn of the event loop, the first chunk at once. */
+/** Runs `task` for every item, one chunk per event-loop tick. The first chunk runs synchronously. */
 function inChunks<T>(items: readonly T[], task: (item: T) => void, from = 0): void {
   const end = Math.min(items.length, from + WAKE_CHUNK)
   for (const item of items.slice(from, end)) task(item)

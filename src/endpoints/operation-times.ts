@@ -1,11 +1,11 @@
 /**
- * How long operations take, under the names that dashboards of Consul look for.
+ * Latency metrics of RPC operations, under the names that Consul dashboards expect.
  *
  * Source: Consul's public telemetry reference.
  */
 import type { Clock, Metrics } from '#base'
 
-/** The metric of each operation that is timed. */
+/** Metric name for each timed operation. */
 export const METRIC_OF: Readonly<Record<string, string>> = {
   'ACL.AuthMethodDelete': 'consul.acl.authmethod.delete',
   'ACL.AuthMethodSet': 'consul.acl.authmethod.upsert',
@@ -36,7 +36,7 @@ export const METRIC_OF: Readonly<Record<string, string>> = {
   'Txn.Read': 'consul.txn.read',
 }
 
-/** Notes how long an operation has taken, whether it succeeded or not. @param name - of the operation */
+/** Records an operation's latency, whether or not it succeeded. @param name - the operation name */
 export function noteTime(
   name: string,
   startedMs: number,

@@ -1,9 +1,8 @@
 /**
- * What an operation is: a name on the wire, the shapes of its arguments and reply, where it runs, and one function.
+ * The definition of an RPC operation: its method name, argument and reply schemas, routing scope and handler.
  *
- * HTTP, DNS, the command line and other datacenters all end in the same operation. Routing, blocking, consistency,
- * shared answers and the facts about an answer come from the middleware (endpoints.ts); an operation only says what
- * it reads or does.
+ * HTTP, DNS, the CLI and other datacenters all call the same operations. The dispatcher (endpoints.ts) provides
+ * routing, blocking queries, consistency, caching and query metadata; an operation only defines what it reads or does.
  */
 
 import type { Reach } from '#acl'
@@ -28,110 +27,116 @@ import type { Facts, FilteredReply, Rights, SharedRights } from './rights.ts'
 
 /**
  * Where an operation runs:
- * - `datacenter`: in the one that `Datacenter` names, here if it is empty
- * - `primary`: in the primary, whatever `Datacenter` says
- * - `here`: always in the datacenter that was asked
+ * - `datacenter`: in the datacenter named by `Datacenter`, or locally if that is empty
+ * - `primary`: in the primary datacenter, regardless of `Datacenter`
+ * - `here`: always in the datacenter that received the request
  */
 export type Scope = 'datacenter' | 'primary' | 'here'
 
-/** Arguments of any operation; those that have a field `Datacenter` say with it where to go. */
+/** Arguments of any operation. A `Datacenter` field, if present, selects the target datacenter. */
 export type RoutedArgs = object
 
-/** Arguments of a read: where, and how it may be answered. */
+/** Arguments of a read: the target datacenter and the query options. */
 export type ReadArgs = QueryOptions & { readonly Datacenter: string }
 
-/** How arguments name the datacenter they are for. */
+/** Accessors for the argument field that names the target datacenter. */
 export interface DatacenterField<A> {
   get(args: A): string
   with(args: A, datacenter: string): A
 }
 
-/** See `callers`. No datacenter has such a name. */
+/** Wildcard for `callers`. It is not a valid datacenter name. */
 export const ANY_DATACENTER = '*'
 
-/** What reads and calls have in common. */
+/** The fields that all kinds of operation share. */
 export interface OperationBase<A extends RoutedArgs, R> {
-  /** As on the wire: `Catalog.ListNodes`. */
+  /** The RPC method name, such as `Catalog.ListNodes`. */
   readonly name: string
   readonly args: Struct<A>
   readonly reply: Kind<R>
   readonly scope: Scope
-  /** Which datacenter `args` name, where that is not their field `Datacenter`. */
+  /** Accessors for the target datacenter, if it is not in the `Datacenter` field. */
   readonly route?: DatacenterField<A>
-  /** Whether it belongs to the primary though no datacenter, or this one, is named. */
+  /** Returns whether a request for the local datacenter must be forwarded to the primary. */
   inPrimary?(args: A, facts: Facts): boolean
   /**
-   * By what the datacenter is known that gave a reply, where the reply says what a token may do. In place of this datacenter only the
-   * primary that it copies may say that.
+   * Extracts the responding datacenter's identity from a reply that grants a token permissions. Such a reply is trusted
+   * only from the primary that this datacenter replicates from.
    */
   sourceOf?(reply: R): PrimaryRoots | null
-  /** Refuses callers that may not do it, before anything is read or written. @throws HanseError PERMISSION_DENIED */
+  /** ACL check, run before anything is read or written. @throws HanseError PERMISSION_DENIED */
   authorize?(args: A, rights: Rights, facts: Facts): void
-  /** The token that it is judged by, where that is not `Token`. */
+  /** Returns the token that authorizes the request, if it is not `Token`. */
   bearer?(args: A): string
   /**
-   * The datacenter whose servers alone may call it over the network, whatever token they show; `ANY_DATACENTER` for the
-   * servers of all. Undefined: everyone who reaches the port may. What this server calls itself is never asked.
+   * Restricts RPC access, regardless of the token, to the servers of the returned datacenter, or of all datacenters for
+   * `ANY_DATACENTER`. Undefined allows any client that reaches the port. This server's own calls are not checked.
    */
   callers?(args: A, here: Pick<ReadContext, 'datacenter' | 'primaryDatacenter'>): string | undefined
-  /** Refuses to send arguments to a datacenter whose servers would misread them. @throws HanseError */
+  /** Rejects forwarding to a datacenter whose servers would misinterpret the arguments. @throws HanseError */
   checkSent?(args: A, datacenter: string, ports: Ports): void
-  /** Only the leader of the datacenter can answer: any other server passes it on. */
+  /** Whether only the leader can serve the operation. Other servers forward it to the leader. */
   readonly onLeader?: boolean
-  /** Why everyone may do it, where neither `authorize` nor `filter` says who may. */
+  /** The reason why no permission is required, for an operation without `authorize` or `filter`. */
   readonly anyone?: string
 }
 
-/** What a read may know besides the tables. */
+/** The inputs of a read other than the state tables. */
 export interface ReadContext {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  /** Whether services may call each other that no intention is about. */
+  /** Whether a connection between services is allowed when no intention matches. */
   readonly allowsWithoutIntention: boolean
-  /** Returns the milliseconds since 1970. This is only for what ends by itself. */
+  /** Returns the Unix time in milliseconds. Use it only for expiry checks. */
   wallMs(): number
-  /** Seconds from the asker to a node of this datacenter; undefined where that is not known, then nothing is sorted. */
+  /**
+   * Returns the round-trip time in seconds from the source to a node in this datacenter. Undefined if unknown, in which
+   * case results stay unsorted.
+   */
   distancesFrom(source: QuerySource): ((node: string) => number) | undefined
 }
 
-/** What filters and sorting may use: nothing that the caller may not see. */
+/** The context for filtering and sorting, which must use only data that the token may see. */
 export interface SelectContext extends ReadContext {
   readonly tx: ReadTx
   readonly rights: SharedRights
 }
 
 /**
- * A question to the tables: blocking, shared answers and the facts about the answer come from the middleware.
+ * A query on the state tables. The dispatcher adds blocking, caching and query metadata.
  *
- * In this order: query() reads what the arguments name, filter() leaves out what the caller may not see, select() narrows
- * what is left as the caller wishes. So nobody learns anything by a wish about what is hidden from them, nor makes the
- * server work on it.
+ * The steps are: query() reads what the arguments name, filter() applies ACLs, and select() applies the client's
+ * filters and sorting. This order means that a client's filter can neither reveal hidden records nor make the server
+ * evaluate them.
  */
 export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends OperationBase<A, R> {
   readonly access: 'read'
   readonly scope: 'datacenter' | 'here'
-  /** Refuses arguments before anything is read. @throws HanseError */
+  /** Validates the arguments before anything is read. @throws HanseError */
   check?(args: A): void
   /**
-   * Reads the reply. This is pure: the same tables and arguments give the same reply. Fields of QueryMeta are filled
-   * in later.
+   * Computes the reply. It must be pure: the same tables and arguments give the same reply. QueryMeta is filled in
+   * later.
    */
   query(tx: ReadTx, args: Named<A>, context: ReadContext): R
-  /** Leaves out what the caller may not see. Pure, as the query. */
+  /** Removes the records that the token may not see. It must be pure. */
   filter?(reply: R, rights: SharedRights, args: Named<A>): FilteredReply<R>
   /**
-   * How much the caller may see of what the arguments can name; all of it where this is absent. With less than all, every answer
-   * says that something was left out, though there may be nothing; with nothing, it never changes. Otherwise hidden names could
-   * be guessed: by that header, by an index that moves, by a wait that ends.
+   * Returns how much of the query's scope the token may see; the default is all. With less than all, every response is
+   * flagged as filtered by ACLs, even if nothing was removed. With none, the response never changes. Otherwise that
+   * header, a moving index or a returning blocking query would reveal hidden names.
    */
   reach?(args: Named<A>, rights: SharedRights): Reach
-  /** Reads all records that such a question can be about: for a caller that may see some, the index moves with any of them. */
+  /**
+   * Reads every record that a query of this type can cover, so that for a token with partial access the index moves
+   * with any of them.
+   */
   among?(tx: ReadTx): void
-  /** Narrows and orders the rest. Pure, as the query. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */
+  /** Applies the client's filters and sorting. It must be pure. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */
   select?(reply: R, args: AnswerArgs<A>, context: SelectContext): R
 }
 
-/** What a call may use. */
+/** The context passed to the handler of a write or call. */
 export interface CallContext extends ReadContext {
   readonly state: CallState
   readonly router: Router
@@ -139,73 +144,76 @@ export interface CallContext extends ReadContext {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** For warnings that a client can cause with every request. */
+  /** Rate-limited logger for warnings that a client can trigger on every request. */
   readonly limitedLog: LimitedLog
-  /** The shortest TTL that a session may have. */
+  /** Minimum session TTL. */
   readonly minSessionTtlMs: number
-  /** The largest value of a key, in bytes. */
+  /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
-  /** Who asks. */
+  /** The permissions of the request's token. */
   readonly rights: Rights
   readonly acl: AclPort
-  /** From where the caller comes; empty for the server itself. */
+  /** The client's address; empty for the server's own calls. */
   readonly remoteAddress: string
-  /** Returns what the caller may do by now, for calls that have waited. @throws HanseError ACL_NOT_FOUND */
+  /** Resolves the token's permissions again, for calls that have waited. @throws HanseError ACL_NOT_FOUND */
   rightsNow(): Rights | Promise<Rights>
-  /** Returns the rights of another token than the caller's. @throws HanseError ACL_NOT_FOUND */
+  /** Resolves the permissions of a different token. @throws HanseError ACL_NOT_FOUND */
   rightsOf(token: string): Rights | Promise<Rights>
-  /** Does `ACL.TokenRead` for the caller, wherever this datacenter's tokens are. */
+  /** Runs `ACL.TokenRead` on the client's behalf, in whichever datacenter stores the token. */
   readToken(args: ACLTokenGetRequest): Promise<ACLTokenResponse>
-  /** Aborted when the caller is gone. Asked for where it is needed: to make one costs something. */
+  /** Returns a signal that aborts when the client disconnects. It is created lazily because that has a cost. */
   signal(): AbortSignal | undefined
-  /** Puts one question to another datacenter; a token that is good only here stays here. @throws HanseError REMOTE_ERROR and the router's errors */
+  /**
+   * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
+   * router's errors
+   */
   ask<A, R>(wire: WireCall<A, R>, args: A, to: { datacenter: string; timeoutMs: number }): Promise<R>
 }
 
-/** What must be known to call an operation elsewhere. */
+/** The method name and schemas needed to call an operation remotely. */
 export interface WireCall<A, R> {
   readonly name: string
   readonly args: Kind<A>
   readonly reply: Kind<R>
 }
 
-/** A write, or a call that is not a question to the tables. */
+/** A write, or any other operation that is not a plain query on the state tables. */
 export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A, R> {
   readonly access: 'write' | 'call'
   /**
-   * Whether it acts outside of the store's transactions: it signs, sends or removes something. Then the store is asked first
-   * whether the caller's rights still stand.
+   * Whether the operation has effects outside store transactions, such as signing, sending or removing something. If
+   * so, the server catches up with the store and authorizes again first.
    */
   readonly beyondTables?: boolean
   /**
-   * Whether `inPrimary` goes by a record that is not here. Another server may have just made it, so the store is asked before the
-   * call is sent to the primary.
+   * Returns whether `inPrimary` depends on a record that is missing locally. Another server may have just created it,
+   * so the server catches up with the store before forwarding to the primary.
    */
   missesRecord?(args: A, facts: Facts): boolean
   run(context: CallContext, args: A): Promise<R>
 }
 
-/** A read, a write or another call, with the types of its arguments and reply. */
+/** A read, write or call, typed by its arguments and reply. */
 export type Operation<A extends ReadArgs, R extends QueryMeta> = ReadOperation<A, R> | CallOperation<A, R>
 
-/** Any operation, for tables of them and for bytes from the wire. */
+/** An operation with erased types, for the operation table and RPC dispatch. */
 export type AnyOperation = ReadOperation<ReadArgs, QueryMeta> | CallOperation<RoutedArgs, unknown>
 
-/** Declares a read; a function only so that types are inferred. */
+/** Declares a read. The function exists only for type inference. */
 export function readOperation<A extends ReadArgs, R extends QueryMeta>(
   operation: Omit<ReadOperation<A, R>, 'access'>,
 ): ReadOperation<A, R> {
   return { ...operation, access: 'read' }
 }
 
-/** Declares a write: it changes state, and is answered when that is durable. */
+/** Declares a write, which changes state and returns once the change is durable. */
 export function writeOperation<A extends RoutedArgs, R>(
   operation: Omit<CallOperation<A, R>, 'access'>,
 ): CallOperation<A, R> {
   return { ...operation, access: 'write' }
 }
 
-/** Declares a call that neither reads the tables alone nor writes them. */
+/** Declares an operation that is neither a plain query nor a write. */
 export function callOperation<A extends RoutedArgs, R>(
   operation: Omit<CallOperation<A, R>, 'access'>,
 ): CallOperation<A, R> {

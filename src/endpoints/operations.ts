@@ -1,5 +1,5 @@
 /**
- * The table of all operations.
+ * The registry of all RPC operations.
  */
 import * as acl from './acl/acl.ts'
 import * as autoEncrypt from './ca/auto-encrypt.ts'
@@ -22,7 +22,7 @@ import * as operator from './operator/operator.ts'
 import * as status from './operator/status.ts'
 import * as preparedQuery from './queries/prepared-query.ts'
 
-/** Every operation that others can call by its name on the wire. */
+/** Every operation that can be called by its RPC method name. */
 export const allOperations: readonly AnyOperation[] = [
   acl.authMethodDelete,
   acl.authMethodList,

@@ -1,6 +1,6 @@
 /**
- * Writes over one version: what somebody else has changed since it was read is never replaced unseen. So nobody gets back
- * a right that was taken away while a form with the old record was open.
+ * Check-and-set for writes, which prevents lost updates. For example, saving a stale form cannot restore a permission
+ * that was revoked while the form was open.
  */
 import { endpointError } from './errors.ts'
 
@@ -9,10 +9,10 @@ interface Versioned {
 }
 
 /**
- * Compares what is stored, if anything, with the version that a write is meant for; 0 is for what does not exist yet. To be
- * asked inside of the write's transaction.
+ * Compares the stored record's index with the expected index; 0 means that the record must not exist. Call it inside
+ * the write transaction.
  *
- * @param what - names the object: `role "ops"`
+ * @param what - describes the object, such as `role "ops"`
  * @throws HanseError CHANGED_MEANWHILE
  */
 export function refuseOvertaken(what: string, stored: Versioned | null | undefined, over: number): void {

@@ -1,7 +1,8 @@
 /**
- * What operations need from parts that stand elsewhere: the way to other datacenters, gossip's keys and events, servers.
+ * The interfaces through which operations use other modules: routing to other datacenters, gossip keys and events, the
+ * CA and the servers.
  *
- * federation/ implements Router, agent/ joins the rest together. Types only.
+ * federation/ implements Router, and agent/ wires up the rest. This file contains only types.
  */
 import type { Duplex } from 'node:stream'
 import type {
@@ -15,70 +16,70 @@ import type {
 } from '#codec'
 import type { KeyOperations } from '#gossip'
 
-/** Which datacenter a stream goes to, and what is spoken on it. */
+/** The target datacenter and protocol of a stream. */
 export interface StreamRequest {
   readonly datacenter: string
-  /** What is spoken on it, by its ALPN name. */
+  /** The ALPN protocol name. */
   readonly protocol: 'consul/rpc-snapshot'
   readonly signal?: AbortSignal | undefined
 }
 
-/** A call that is sent to another datacenter as bytes. */
+/** An encoded RPC call to another datacenter. */
 export interface ForwardRequest {
   readonly datacenter: string
-  /** As on the wire: `Catalog.ListNodes`. */
+  /** The RPC method name, such as `Catalog.ListNodes`. */
   readonly method: string
   /** The encoded arguments. */
   readonly body: Buffer
-  /** How long the answer may take, waiting for changes included. */
+  /** Response timeout, including any time spent blocking. */
   readonly timeoutMs: number
-  /** Whether it changes nothing: it may be sent again when a connection breaks before the answer. */
+  /** Whether the call is read-only, and so may be retried if the connection breaks before the response. */
   readonly repeatable?: boolean
-  /** Whether this server asks for itself, and not for a client: then the calls of clients cannot keep it out. */
+  /** Whether this is the server's own call. Such calls have reserved capacity that client calls cannot exhaust. */
   readonly own?: boolean
-  /** Ends the call with its caller. */
+  /** Cancels the call when the client disconnects. */
   readonly signal?: AbortSignal
 }
 
-/** The way to the servers of other datacenters. */
+/** Routes calls to the servers of other datacenters. */
 export interface Router {
   readonly datacenter: string
   readonly primaryDatacenter: string
   /**
-   * Calls a server of another datacenter and gives the encoded reply.
+   * Calls a server in another datacenter and returns the encoded reply.
    *
-   * @throws HanseError RPC_REMOTE (of #net) when that server answered with an error: its text as it came, without a
-   *   prefix, which endpoints add; NO_PATH_TO_DATACENTER when nobody knows the datacenter; REMOTE_DC_UNREACHABLE and
-   *   others when its servers do not answer
+   * @throws HanseError RPC_REMOTE (from #net) with the server's unchanged error text, to which the endpoints add the
+   *   hop prefix; NO_PATH_TO_DATACENTER if the datacenter is unknown; REMOTE_DC_UNREACHABLE and others if its servers
+   *   do not respond
    */
   forward(request: ForwardRequest): Promise<Buffer>
   /**
-   * Opens a stream to a server of another datacenter. Each side may end its own half first.
+   * Opens a stream to a server in another datacenter. Either side may half-close it.
    *
-   * @throws NO_PATH_TO_DATACENTER, REMOTE_DC_UNREACHABLE and others, as forward()
+   * @throws NO_PATH_TO_DATACENTER, REMOTE_DC_UNREACHABLE and others, like forward()
    */
   open(request: StreamRequest): Promise<Duplex>
-  /** IDs of the nodes of a datacenter's servers that are alive, as the WAN pool knows them. */
+  /** Returns the node IDs of a datacenter's servers that are alive in the WAN pool. */
   aliveServers(datacenter: string): readonly string[]
-  /** Every known datacenter, our own included, nearest first. */
+  /** Returns every known datacenter, including the local one, nearest first. */
   datacenters(): readonly string[]
   /** Coordinates of the servers of every datacenter. */
   datacenterMaps(): readonly DatacenterMap[]
 }
 
-/** The gossip keys of both pools. `wan` is absent where there is no WAN pool. */
+/** The gossip keyrings of both pools. `wan` is unset if there is no WAN pool. */
 export interface KeyringPort {
   readonly lan: KeyOperations
   readonly wan?: KeyOperations
 }
 
-/** Where user events go out. */
+/** Broadcasts user events. */
 export interface EventPort {
-  /** @param payload - the encoded event, as it came */
+  /** @param payload - the encoded event, as received */
   fire(name: string, payload: Buffer): Promise<void>
 }
 
-/** The certificate authority of this datacenter. */
+/** This datacenter's CA. */
 export interface CAPort {
   sign(csr: string): Promise<IssuedCert>
   /** @returns PEM */
@@ -86,65 +87,65 @@ export interface CAPort {
   configure(configuration: CAConfiguration): Promise<void>
 }
 
-/** What client agents that get their certificates here must know of the servers besides. */
+/** The TLS settings that auto-encrypt sends to client agents along with their certificates. */
 export interface AutoEncryptPort {
-  /** PEM of each authority that the servers' own certificates are of. */
+  /** Returns the PEM of each CA that issues the servers' own certificates. */
   manualRoots(): readonly string[]
-  /** Whether an agent has to check the name of a server. */
+  /** Returns whether agents must verify the server hostname. */
   verifyServerHostname(): boolean
 }
 
-/** A server of this datacenter: one that the LAN pool knows and that has not left, or a member of the store. */
+/** A server of this datacenter: a LAN pool member that has not left, or a member of the store cluster. */
 export interface DatacenterServer {
-  /** The ID of the server's node. */
+  /** The server's node ID. */
   readonly id: string
   readonly name: string
-  /** "ip:port" of its server port. */
+  /** The server's RPC address, as "ip:port". */
   readonly address: string
-  /** 'none': the LAN pool does not know it. */
+  /** 'none' means that the server is not in the LAN pool. */
   readonly status: 'none' | 'alive' | 'leaving' | 'left' | 'failed'
   readonly version: string
   readonly leader: boolean
-  /** Whether the store counts on it. */
+  /** Whether the server counts towards the store's quorum. */
   readonly voter: boolean
   readonly meta: Readonly<Record<string, string>>
-  /** Since when it is as it is, wall time in milliseconds, as far as this server has seen it. */
+  /** When this server last saw the status change, as Unix time in milliseconds. */
   readonly sinceWallMs: number
 }
 
-/** The servers of this datacenter, and who of them leads. */
+/** The servers of this datacenter and their leader. */
 export interface ServersPort {
   /** Lists the servers, sorted by name. */
   list(): Promise<readonly DatacenterServer[]>
-  /** Whether it is this server itself. */
+  /** Returns whether `server` is this server. */
   isOwn(server: DatacenterServer): boolean
-  /** Whether this server leads. */
+  /** Whether this server is the leader. */
   readonly leading: boolean
-  /** What a server says of itself; undefined where it does not answer in time. */
+  /** Fetches a server's statistics. Returns undefined on timeout. */
   stats(server: DatacenterServer): Promise<RaftStats | undefined>
-  /** What this server says of itself. */
+  /** Returns this server's statistics. */
   ownStats(): RaftStats
-  /** Takes a dead server out of pools and store. */
+  /** Removes a dead server from the gossip pools and the store cluster. */
   remove(server: DatacenterServer): Promise<void>
-  /** Calls one of them. @throws RPC_REMOTE, DIAL_… */
+  /** Makes an RPC call to a server. @throws RPC_REMOTE, DIAL_… */
   call(server: DatacenterServer, method: string, body: Buffer): Promise<Buffer>
   /**
-   * Has the leader do it, waiting a while for one to be elected.
+   * Forwards a call to the leader, waiting briefly for an election if necessary.
    *
    * @throws NO_CLUSTER_LEADER; RPC_REMOTE with the leader's text
    */
   askLeader(method: string, body: Buffer, options: { timeoutMs: number; signal?: AbortSignal }): Promise<Buffer>
-  /** Gives the lead up and stays out of it for a while. */
+  /** Gives up leadership and stays out of elections for `holdOffMs`. */
   standDown(holdOffMs: number): Promise<void>
-  /** What is in force while nobody has set it: of the configuration file. */
+  /** The Autopilot settings from the configuration file, used until an operator sets them. */
   readonly autopilotDefaults: AutopilotConfig
 }
 
-/** How far behind what this server shows may be. */
+/** Reports how stale this server's in-memory state may be. */
 export interface Freshness {
   /** Whether the datacenter has a leader. */
   knownLeader(): boolean
-  /** Milliseconds since it was last known that nothing is missing here that was answered to anyone. */
+  /** Returns the milliseconds since local state was last known to include every acknowledged write. */
   lastContactMs(): number
 }
 
@@ -153,58 +154,60 @@ export interface FollowingProxy {
   readonly id: string
   readonly node: string
   readonly dataPlane: 'envoy' | 'built-in'
-  /** Of Envoy; empty where it does not say so. */
+  /** The Envoy version; empty if not reported. */
   readonly version: string
   readonly sinceMs: number
   readonly refusals: readonly ProxyRefusal[]
-  /** What it was told last; undefined while it was told nothing. */
+  /** Returns a summary of the last configuration pushed to the proxy, or undefined if none was pushed yet. */
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
 }
 
-/** Who in the federation may not know intentions about callers of one datacenter. */
+/** The parts of the federation that may not support intentions with a source datacenter. */
 export interface CallerDatacenters {
-  /** The servers that do not. */
+  /** Servers without support. */
   readonly unaware: readonly FederatedServer[]
-  /** Those of the datacenters that were asked about of which no server has been heard yet. */
+  /** The requested datacenters from which no server has been seen yet. */
   readonly unheard: readonly string[]
 }
 
-/** A server of any datacenter of the federation. */
+/** A server in any datacenter of the federation. */
 export interface FederatedServer {
   readonly node: string
   readonly datacenter: string
-  /** Whether it runs Hanse, and not Consul. */
+  /** Whether the server runs Hanse as opposed to Consul. */
   readonly isHanse: boolean
-  /** Its version, or that of Consul that it speaks like. */
+  /** The server's version, or the Consul version that it is compatible with. */
   readonly build: string
 }
 
-/** The parts of the agent that operations use; most may be absent, and the operation then does without or refuses. */
+/** The agent components that operations use. Most are optional; operations then fall back or fail. */
 export interface Ports {
-  /** The servers of this datacenter. Where this is absent, what only a leader can do is done here. */
+  /** This datacenter's servers. If unset, leader-only operations run locally. */
   readonly servers?: ServersPort
-  /** How fresh the tables are; where this is absent, they always are. */
+  /** The staleness of the tables. If unset, they are always fresh. */
   readonly freshness?: Freshness
   /**
-   * Waits, not for long, until what a call has written in the primary can be read here. Where this is absent, it is answered at
-   * once.
+   * Waits briefly until a write to the primary has been replicated here (read-your-writes). If unset, the response is
+   * sent immediately.
    */
   readonly untilCopied?: (method: string) => Promise<void>
-  /** Where snapshots are kept while they are gathered or checked: it has to have room for all records. */
+  /** Directory for snapshots while they are assembled or verified. It must have room for all records. */
   readonly spoolDirectory?: string
-  /** Absent where connect is disabled. */
+  /** Unset if Connect is disabled. */
   readonly ca?: CAPort
-  /** Gives client agents their certificates; where this is absent, they get none here. */
+  /** Auto-encrypt settings. If unset, this server issues no certificates to client agents. */
   readonly autoEncrypt?: AutoEncryptPort | undefined
-  /** Tells who does not know intentions about callers of one datacenter. Where this is absent, all servers do. */
+  /**
+   * Reports the servers that do not support intentions with a source datacenter. If unset, all servers support them.
+   */
   readonly callerDatacenters?: (datacenters: readonly string[]) => CallerDatacenters
   readonly keyring: KeyringPort
-  /** Fires user events; where this is absent, the operation is refused. */
+  /** Fires user events. If unset, the operation fails. */
   readonly events?: EventPort
-  /** The proxies that follow this server; where this is absent, there are none. */
+  /** Lists the proxies connected to this server. If unset, there are none. */
   readonly proxies?: () => readonly FollowingProxy[]
-  /** "ip:port" of the leader's server port; empty when there is none. */
+  /** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
   leaderAddress(): string
-  /** "ip:port" of every server of the datacenter. */
+  /** Returns the "ip:port" of every server in the datacenter. */
   peers(): readonly string[]
 }

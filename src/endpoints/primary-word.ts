@@ -1,9 +1,9 @@
 /**
- * Whether the word of the primary counts here: only that of the one that is copied. Another one may be empty, and its first token in
- * the hands of whoever came first.
+ * Verifies that a token lookup was served by the primary that this datacenter replicates from. A different primary may
+ * be empty, with its bootstrap token available to anyone.
  *
- * The answer itself says whose it is. Consul and earlier releases do not say it; their answer counts if the primary was the one that
- * is copied before it and after it, since it may lose its data, or get them back, at any moment.
+ * A Hanse response identifies its datacenter. Responses of Consul and earlier releases do not, so they are trusted only
+ * if the primary's identity checks out both before and after, since it could lose or regain its data at any moment.
  */
 import { aclError } from '#acl'
 import { type HanseError, messageOf } from '#base'
@@ -11,22 +11,25 @@ import type { PrimaryRoots } from '#codec'
 import type { State } from '#state'
 import { isFollowed, knownPrimary } from './operator/copied-primary.ts'
 
-/** An answer that may say by what the datacenter is known that gave it. */
+/** A response that may carry the identity of the datacenter that served it. */
 export interface Sourced {
   readonly SourceRoots: PrimaryRoots | null
 }
 
 interface Asking {
-  /** Whether the token was good before: then it is none only where the primary that is copied says so. */
+  /** Whether the token was valid before. If so, only the trusted primary can declare it not found. */
   readonly wasGood: boolean
-  /** Whether the calls are this server's own, for which places are reserved: only what no client can have many of at a time. */
+  /**
+   * Whether the calls count as this server's own, which have reserved slots. Set it only for calls that a client cannot
+   * trigger in bulk.
+   */
   readonly own: boolean
 }
 
 export interface PrimaryWordOptions {
   readonly primaryDatacenter: string
   readonly state: Pick<State, 'read'>
-  /** Asks the primary by what it is known. */
+  /** Fetches the primary's identity. */
   readonly askRoots: (own: boolean) => Promise<PrimaryRoots>
 }
 
@@ -38,9 +41,10 @@ export class PrimaryWord {
   }
 
   /**
-   * Asks the primary about a token.
+   * Runs a token lookup in the primary and verifies the primary's identity.
    *
-   * @returns undefined where the answer does not count @throws what the question throws
+   * @returns undefined if the response is not trusted
+   * @throws the lookup's error
    */
   async heard<T extends Sourced>(ask: () => Promise<T>, { wasGood, own }: Asking): Promise<T | undefined> {
     const counts = async () => this.#isFollowed(await this.#options.askRoots(own))
@@ -49,12 +53,12 @@ export class PrimaryWord {
     } catch (error) {
       if (!wasGood || !isNotFound(error)) throw error
       if (!(await counts())) return undefined
-      // It may have got its data back since it was asked.
+      // The primary may have regained its data since the first lookup.
       return this.#answered(ask, counts)
     }
   }
 
-  /** @param counts - asks the primary whether it is the one that is copied */
+  /** @param counts - checks whether the primary is the trusted one */
   async #answered<T extends Sourced>(ask: () => Promise<T>, counts: () => Promise<boolean>): Promise<T | undefined> {
     const answer = await ask()
     if (answer.SourceRoots !== null) return this.#isFollowed(answer.SourceRoots) ? answer : undefined
@@ -63,16 +67,16 @@ export class PrimaryWord {
     return (await counts()) ? between : undefined
   }
 
-  /** Whether it is noted already that the primary is another one, and that nobody has decided for it. */
+  /** Whether a different primary has been detected and no operator has decided to follow it yet. */
   get isUndecided(): boolean {
     const { state, primaryDatacenter } = this.#options
     return (state.read((tx) => knownPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''
   }
 
-  /** The error for a token that this datacenter does not know, while the primary's word does not count. */
+  /** Returns the error for a locally unknown token while the primary is not trusted. */
   refusal(): HanseError {
     const { primaryDatacenter } = this.#options
-    const subject = `Primary "${primaryDatacenter}" is not the one that this datacenter copies (see "hanse federation status"), and only tokens that are known here are valid`
+    const subject = `Primary "${primaryDatacenter}" is not the primary that this datacenter replicates from (see "hanse federation status"), so only tokens stored in this datacenter are valid`
     return aclError('ACL_NOT_FOUND', { subject })
   }
 
@@ -82,7 +86,7 @@ export class PrimaryWord {
   }
 }
 
-/** Whether an error says that there is no such token, here or in the primary. */
+/** Returns whether a local or remote error means that the token does not exist. */
 export function isNotFound(error: unknown): boolean {
   return aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))
 }

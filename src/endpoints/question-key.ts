@@ -1,19 +1,19 @@
 /**
- * What makes two reads the same question: the operation and those arguments that the answer depends on.
+ * Cache keys for queries: the operation plus the arguments that the result depends on.
  *
- * How a caller asks (index, wait, consistency, token, its own address) is left out, so that all who want the same get
- * the same shared answer.
+ * Per-request options (index, wait, consistency, token, client address) are excluded, so that equivalent requests share
+ * one cached result.
  */
 import type { Kind, QueryOptions } from '#codec'
 
-/** What the key of a question takes from its operation. */
+/** The fields of an operation that its cache key depends on. */
 interface Questioned {
   readonly name: string
   readonly args: { readonly fields: Readonly<Record<string, Kind<unknown>>> }
   readonly route?: unknown
 }
 
-/** Arguments that say who asks, and how. Answers are made without them, so that none can depend on them. */
+/** Per-request options. They are removed before the query runs, so that no result can depend on them. */
 const NOT_ASKED = [
   'Token',
   'MinQueryIndex',
@@ -28,10 +28,10 @@ const NOT_ASKED = [
   'AllowNotModifiedResponse',
 ] as const satisfies readonly (keyof QueryOptions)[]
 
-/** The arguments that an answer is made from. */
+/** The arguments that a result is computed from. */
 export type AnswerArgs<A> = Omit<A, (typeof NOT_ASKED)[number]>
 
-/** Arguments that narrow or order an answer, and name nothing. */
+/** Arguments that only filter or sort a result. */
 const NARROWING = [
   'Filter',
   'NodeMetaFilters',
@@ -43,18 +43,18 @@ const NARROWING = [
   'Source',
 ] as const
 
-/** The arguments that name what is asked for, without filters, which are applied after the rights. */
+/** The arguments that select the data, without the filters, which are applied after ACL filtering. */
 export type Named<A> = Omit<AnswerArgs<A>, (typeof NARROWING)[number]>
 
-/** Not in the key either: the datacenter is this one, and of the source only the node counts (askerOf). */
+/** Also excluded from the key: the datacenter is always local, and only the source's node matters (askerOf). */
 const NOT_IN_KEY: ReadonlySet<string> = new Set([...NOT_ASKED, 'Datacenter', 'Source'])
 
-/** What an answer is made from: its arguments without those that do not belong to its key. */
+/** Returns the arguments without the per-request options. */
 export function askedOf<A extends object>(args: A): AnswerArgs<A> {
   return without(args, NOT_ASKED)
 }
 
-/** Returns the arguments that name what is asked for, without those that only narrow the answer. */
+/** Returns the arguments without the per-request options and the filters. */
 export function namedOf<A extends object>(args: A): Named<A> {
   return without(without(args, NOT_ASKED), NARROWING)
 }
@@ -65,7 +65,7 @@ function without<A extends object, K extends string>(args: A, fields: readonly K
   return rest
 }
 
-/** Whether a caller wants what it names as it is: neither narrowed nor in an order of its own. */
+/** Returns whether the request has no filters and no sorting. */
 export function wantsAll(args: object): boolean {
   return askerOf(args) === '' && NARROWING.every((field) => field === 'Source' || isEmpty(Reflect.get(args, field)))
 }
@@ -81,11 +81,11 @@ interface KeyFields {
 
 const fieldsOf = new WeakMap<object, KeyFields>()
 
-/** The arguments that belong to the question; found once per operation. */
+/** Returns the argument fields that belong in the key, memoized per operation. */
 function keyFields(operation: Omit<Questioned, 'name'>): KeyFields {
   const known = fieldsOf.get(operation)
   if (known !== undefined) return known
-  // Where another field routes, `Datacenter` is part of the question.
+  // If another field routes the request, `Datacenter` is part of the query.
   const routedOtherwise = operation.route !== undefined
   const asked = Object.keys(operation.args.fields).filter(
     (field) => !NOT_IN_KEY.has(field) || (field === 'Datacenter' && routedOtherwise),
@@ -95,12 +95,12 @@ function keyFields(operation: Omit<Questioned, 'name'>): KeyFields {
   return fields
 }
 
-/** The same text for the same question. */
+/** Returns the cache key of a query, including its filters. */
 export function questionKey(operation: Questioned, args: object): string {
   return `${operation.name}${JSON.stringify([askerOf(args), ...valuesOf(keyFields(operation).asked, args)])}`
 }
 
-/** The same text for all questions that name the same, however they narrow it. */
+/** Returns the cache key of a query, ignoring its filters. */
 export function namedKey(operation: Questioned, args: object): string {
   return `${operation.name} ${JSON.stringify(valuesOf(keyFields(operation).named, args))}`
 }
@@ -111,8 +111,8 @@ function valuesOf(fields: readonly string[], args: object): unknown[] {
 }
 
 /**
- * The node that distances are asked from; empty where the answer does not depend on who asks. Proxies and gateways name
- * themselves too, with `DisableNode`, and want no order.
+ * Returns the source node for sorting by distance, or an empty string if there is no sorting. Proxies and gateways also
+ * send their node, but with `DisableNode`, which turns sorting off.
  */
 export function askerOf(args: object): string {
   if (!('Source' in args) || typeof args.Source !== 'object' || args.Source === null) return ''

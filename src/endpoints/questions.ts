@@ -1,8 +1,8 @@
 /**
- * Questions: what a read asks of the state, as far as its caller may see it.
+ * Builds cacheable queries from read operations and a token's permissions.
  *
- * A question has two parts. What the arguments name is looked up and filtered by rights; how it is then narrowed (filters,
- * sorting, limits) works on what is left, so that a wish tells nothing of what is hidden.
+ * A query has two stages. The first reads the data and applies ACL filtering. The second applies the client's filters,
+ * sorting and limits to what remains, so that they reveal nothing about hidden records.
  */
 import type { QueryMeta } from '#codec'
 import type { State, Watch } from '#state'
@@ -14,7 +14,7 @@ import { ALL_RIGHTS, type Rights } from './rights.ts'
 export interface QuestionsOptions {
   readonly state: State
   readonly context: ReadContext
-  /** Keeps the answers, so that one look serves all who narrow it in their own way. */
+  /** The query cache, which lets differently filtered requests share the first stage. */
   readonly answers: LiveAnswers
 }
 
@@ -25,7 +25,7 @@ export class Questions {
     this.#options = options
   }
 
-  /** The question that a read asks, of which everyone with equal rights gets the same answer. */
+  /** Returns the query for a read. Tokens with equal permissions share its result. */
   of<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A, rights: Rights): Question<R> {
     operation.check?.(args)
     const { select } = operation
@@ -38,7 +38,7 @@ export class Questions {
       volatile: askerOf(args) !== '',
       args,
       run: () => {
-        // However many ways there are to narrow it, what a caller may see is looked up once.
+        // The ACL-filtered data are read once, however many different filters clients apply.
         const from = answers.read(seen)
         const narrowed = state.read((tx) => select(from.value, askedOf(args), { ...context, rights, tx }))
         return { ...narrowed, index: Math.max(from.index, narrowed.index), watch: eitherOf(from.watch, narrowed.watch) }
@@ -46,11 +46,11 @@ export class Questions {
     }
   }
 
-  /** What the arguments name, as far as the caller may see it. */
+  /** Returns the first-stage query, which reads the data and applies ACL filtering. */
   #seen<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A, rights: Rights): Question<R> {
     const { query, filter, reach: reachOf, among } = operation
     return {
-      // Those with equal rights share an answer, everyone where nothing depends on them.
+      // Tokens with equal permissions share a result. Without ACL filtering, all tokens do.
       key: namedKey(operation, args) + (filter === undefined ? '' : keyOf(rights)),
       operation: operation.name,
       volatile: false,
@@ -71,12 +71,12 @@ export class Questions {
   }
 }
 
-/** The watch of an answer to someone who may see nothing of what it is about; it never fires. */
+/** A watch that never fires, for a token that may see nothing in the query's scope. */
 const NEVER: Watch = { fired: false, onFire: () => () => {} }
 
 const keyOf = ({ key }: Rights): string => (key === '' ? '' : ` ${key}`)
 
-/** Fires with the first of two. */
+/** Returns a watch that fires when either of two watches fires. */
 function eitherOf(left: Watch, right: Watch): Watch {
   return {
     get fired() {

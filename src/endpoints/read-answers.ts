@@ -1,6 +1,6 @@
 /**
- * Answers the reads of this datacenter: once a caller's rights are known, from shared answers, which wait for a change if
- * asked to. Whether a read is of this datacenter at all, `endpoints.ts` has decided before.
+ * Serves local reads: resolves the token, fetches the result from the query cache, and blocks if requested.
+ * `endpoints.ts` has already routed the read to this datacenter.
  */
 import type { Clock, Metrics, Random } from '#base'
 import type { QueryMeta } from '#codec'
@@ -39,7 +39,7 @@ export interface ReadAnswersDependencies {
   readonly context: ReadContext
 }
 
-/** The rights that a call has. @throws HanseError ACL_NOT_FOUND */
+/** Resolves the permissions of a request. @throws HanseError ACL_NOT_FOUND */
 export function rightsFor<A extends RoutedArgs>(
   tokens: TokenResolver,
   operation: Judged<A>,
@@ -61,33 +61,36 @@ export class ReadAnswers {
     this.#questions = new Questions({ state, context, answers: this.#answers })
   }
 
-  /** Places for those who wait for a change. */
+  /** The slots for blocking queries. */
   get places(): WaitPlaces {
     return this.#answers.places
   }
 
-  /** Whether what is here may answer such a read, without asking the store. */
+  /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
   fresh(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
     return freshEnough(this.#dependencies.ports.freshness, args)
   }
 
-  /** What an answer of this moment says of its freshness. */
+  /** Returns the current freshness metadata for a response. */
   contact(): Contact {
     return contactOf(this.#dependencies.ports.freshness)
   }
 
   /**
-   * The answer to a read that what is here may answer, as long as its caller may have it.
+   * Returns the cached result of a read that local state can serve, valid for as long as the token may see it.
    *
-   * @returns undefined where the primary has to say who asks
-   * @throws HanseError of the operation
+   * @returns undefined if the primary must resolve the token
+   * @throws HanseError from the operation
    */
   now<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): LiveAnswer<R> | undefined {
     const rights = this.#dependencies.tokens.now(judgedBy(operation, args))
     return rights && this.#held(operation, args, rights)
   }
 
-  /** As `now()`, once it is known who asks, and the tables are as fresh as asked for and, with `MinQueryIndex`, have changed. */
+  /**
+   * Like `now()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
+   * change.
+   */
   async answer<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
@@ -97,10 +100,11 @@ export class ReadAnswers {
     const known = rightsFor(tokens, operation, args, options)
     let rights = known instanceof Promise ? await known : known
     if (!this.fresh(args)) {
-      // Who may not ask is refused before the store is asked.
+      // Authorize first, so that a denied request causes no round trip to the store.
       this.#question(operation, args, rights)
       await catchUp({ state, clock, freshness: ports.freshness }, args)
-      // Only now the tables may show that the token is gone, or that what the arguments name exists, or belongs to another.
+      // Resolve again: the tables may now show that the token is deleted, or that the requested object exists or has a
+      // different owner.
       rights = await rightsFor(tokens, operation, args, options)
     }
     const answer = this.#held(operation, args, rights)
@@ -111,7 +115,7 @@ export class ReadAnswers {
     return changed(answer, args.MinQueryIndex, wait)
   }
 
-  /** The question that a read asks, once its caller's right to ask is checked. */
+  /** Authorizes a read and builds its query. */
   #question<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
@@ -121,7 +125,7 @@ export class ReadAnswers {
     return this.#questions.of(operation, args, rights)
   }
 
-  /** The shared answer, in the hands of one caller. */
+  /** Returns the cached result, scoped to one token. */
   #held<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
@@ -133,12 +137,12 @@ export class ReadAnswers {
     const { tokens } = this.#dependencies
     const token = judgedBy(operation, args)
     const stands = () => tokens.holds(token, rights)
-    // What the caller may see can have become less during a wait: by its rights, or since what it named is another's.
+    // The token may have lost access while blocked, because its permissions or the object's owner changed.
     const again = (next: LiveAnswer<R>, remoteAddress: string): LiveAnswer<R> | Promise<LiveAnswer<R>> => {
       if (!stands()) return this.answer(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress })
       if (operation.authorize === undefined) return next
       const allowed = this.#question(operation, args, rights)
-      // The right was asked of what the tables hold now, so the answer has to be of now.
+      // The ACL check used the current state, so the result must be current too.
       return next.validity.outdated ? this.#answers.get(allowed) : next
     }
     return new HeldAnswer(answer, {
@@ -155,21 +159,21 @@ export class ReadAnswers {
   }
 
   /**
-   * How long someone waits for a change, without jitter.
+   * Returns the timeout of a blocking query, without jitter.
    *
-   * @param maxQueryTimeNs - as asked for; 0 for the default
+   * @param maxQueryTimeNs - the requested wait time; 0 for the default
    */
   cappedWaitMs(maxQueryTimeNs: number): number {
     return cappedWaitMs(this.#dependencies.waits, maxQueryTimeNs)
   }
 
-  /** As `cappedWaitMs()`, but stretched by chance, so that many waits do not end together. */
+  /** `cappedWaitMs()` plus jitter, so that blocking queries do not all time out at once. */
   waitMs(maxQueryTimeNs: number): number {
     return stretchedMs(this.cappedWaitMs(maxQueryTimeNs), this.#dependencies.random)
   }
 }
 
-/** Ends a wait with what `make` gives, at once or in time. */
+/** Completes a blocking query with the result of `make`, which may be asynchronous. */
 function hand<R>(make: () => LiveAnswer<R> | Promise<LiveAnswer<R>>, end: WaitEnd<R>): void {
   let made: LiveAnswer<R> | Promise<LiveAnswer<R>>
   try {

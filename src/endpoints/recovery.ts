@@ -1,7 +1,9 @@
 /**
- * The agent's recovery tokens: known to it alone, for the hour when no other token can be checked. They open this agent and show its
- * members. Those of its files also decide which primary its datacenter follows (api/routes/federation.ts). To anybody else they are no
- * tokens.
+ * Agent recovery tokens, which only this agent knows, for outages in which no other token can be resolved. They grant
+ * access to this agent and its member list, and are invalid anywhere else.
+ *
+ * Recovery tokens from configuration files can also choose the primary that the datacenter follows
+ * (api/routes/federation.ts).
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compileAuthorizer, type PolicyRules } from '#acl'
@@ -9,9 +11,9 @@ import type { AclPort } from './acl-port.ts'
 import { Rights } from './rights.ts'
 
 /**
- * The rights that a token has as one of the agent's recovery tokens; undefined when it is another one.
+ * Returns the permissions of an agent recovery token, or undefined for any other token.
  *
- * @param among - which of them count
+ * @param among - the set of recovery tokens to accept
  */
 export function recoveryRights(
   acl: AclPort,

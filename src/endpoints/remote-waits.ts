@@ -1,9 +1,9 @@
 /**
- * Waits for changes in other datacenters: all who ask the same there share one call.
+ * Coalesces identical blocking queries to another datacenter into one RPC call.
  *
- * The same is what would be sent: operation, arguments, and the token that the other datacenter judges by. Whoever comes later
- * may be answered earlier than asked for, as by any blocking query. Each call takes one of a number of places for its datacenter,
- * which no client can take from the others.
+ * Queries are identical if they would send the same operation, arguments and token. A request that joins later may
+ * return before its own timeout, which any blocking query may do. Each call uses one of a limited number of slots per
+ * datacenter, which are shared fairly between clients.
  */
 import { createHash } from 'node:crypto'
 import { type Metrics, untilAborted } from '#base'
@@ -11,8 +11,8 @@ import { endpointError } from './errors.ts'
 import { WaitPlaces } from './wait-places.ts'
 
 /**
- * Questions to one datacenter that may wait at a time. Fewer than the calls that a connection pool takes to one of its servers: others
- * are still answered when all wait.
+ * Maximum concurrent blocking queries per datacenter. It is below the connection pool's limit on calls to one server,
+ * so that non-blocking calls still get through.
  */
 export const REMOTE_WAITS = 3_072
 
@@ -21,9 +21,9 @@ export interface RemoteQuestion {
   readonly method: string
   /** The encoded arguments. */
   readonly body: Buffer
-  /** Whether the answer has to hold all that was written before the question came: then no earlier call can give it. */
+  /** Whether the result must include every write before the request, in which case it cannot join an earlier call. */
   readonly consistent: boolean
-  /** Whom the place is counted for that the question takes. */
+  /** The client whose slot the query uses. */
   readonly asker: string
 }
 
@@ -31,7 +31,7 @@ interface Shared {
   readonly asker: string
   readonly answer: Promise<Buffer>
   readonly end: AbortController
-  /** Those who wait for the answer. */
+  /** The number of requests waiting for the response. */
   waiting: number
 }
 
@@ -39,7 +39,7 @@ export class RemoteWaits {
   readonly #metrics: Metrics
   readonly #limit: number
   readonly #shared = new Map<string, Shared>()
-  /** Places for questions, by datacenter; only those that have any. */
+  /** Slots by datacenter, only for datacenters with queries in flight. */
   readonly #places = new Map<string, WaitPlaces>()
   #asked = 0
 
@@ -49,10 +49,10 @@ export class RemoteWaits {
   }
 
   /**
-   * The reply to a question, from a call that is under way or a new one.
+   * Returns the reply to a query, joining an identical call in flight or starting a new call.
    *
-   * @param send - makes the call; its signal is aborted when nobody waits for it any more
-   * @throws TOO_MANY_WAITERS, REQUEST_CANCELLED; what `send` throws
+   * @param send - makes the call; its signal is aborted when no request is waiting for it any more
+   * @throws TOO_MANY_WAITERS, REQUEST_CANCELLED; errors from `send`
    */
   async ask(
     question: RemoteQuestion,
@@ -67,7 +67,7 @@ export class RemoteWaits {
       try {
         return await this.#join(key, shared, { operation: method, signal })
       } catch (error) {
-        // Whoever has asked first had too many questions: that must not end the waits of others.
+        // The client that started the call exceeded its share of slots. That must not fail other clients, so retry.
         if (shared.asker === asker || !endpointError.is(error, 'TOO_MANY_WAITERS')) throw error
       }
     }

@@ -1,14 +1,14 @@
 /**
- * What was rendered from one answer: a few formats at a time, because callers choose these, and their names, as they like.
+ * A small LRU cache of one result's rendered formats. It is bounded because clients can request arbitrary format names.
  */
 
-/** Renderings that are kept of one answer; the one that was used longest ago goes. */
+/** Maximum renderings per result. The least recently used is evicted. */
 export const MAX_RENDERINGS = 8
 
-/** The memory that a text may take. */
+/** Returns an upper bound on a string's memory use. */
 export const textBytes = (text: string): number => 2 * text.length
 
-/** Bytes, or those that are still being written. */
+/** Rendered bytes, or a promise of them while rendering is in progress. */
 export type Rendered = Buffer | Promise<Buffer>
 
 const lengthOf = (rendered: Rendered): number => (rendered instanceof Promise ? 0 : rendered.length)
@@ -17,12 +17,12 @@ export class Renderings {
   readonly #made = new Map<string, Rendered>()
   readonly #onGrowth: (byBytes: number) => void
 
-  /** @param onGrowth - is told how many bytes more, or less, are kept */
+  /** @param onGrowth - called with each change in the number of cached bytes */
   constructor(onGrowth: (byBytes: number) => void) {
     this.#onGrowth = onGrowth
   }
 
-  /** What `make` gives, from the last time that it was asked for in this format. */
+  /** Returns the cached rendering for a format, calling `make` on a miss. */
   get(format: string, make: () => Rendered): Rendered {
     const known = this.#made.get(format)
     if (known !== undefined) {
@@ -41,7 +41,7 @@ export class Renderings {
     }
     this.#onGrowth(byBytes)
     if (made instanceof Promise) {
-      // Whoever waits for it is told why it has failed.
+      // A failure is reported to the callers that await the promise.
       made.then(
         (bytes) => this.#settle(format, made, bytes),
         () => this.#settle(format, made, undefined),

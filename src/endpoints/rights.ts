@@ -1,29 +1,32 @@
 /**
- * Rights: who asks, and what that one may do. What operations check against, and what the middleware makes of a token.
+ * The resolved ACL permissions of a token, which the dispatcher computes and operations check.
  */
 import { type Authorizer, aclError, manageAll } from '#acl'
 import type { ReadTx, Watch } from '#state'
 import type { AclPort } from './acl-port.ts'
 
-/** Shows what is in the tables now, for decisions that depend on what the arguments name. */
+/** Reads the current state, for ACL checks that depend on the requested object. */
 export type Look = <T>(query: (tx: ReadTx) => T) => T
 
-/** What a decision may depend on besides arguments and rights. */
+/** The inputs of an ACL or routing decision other than the arguments and permissions. */
 export interface Facts {
   readonly look: Look
   readonly acl: AclPort
 }
 
-/** What the bearer of a token may do, as operations ask it. */
+/** A token's identity and authorizer. */
 export class Rights {
-  /** The accessor of the token; empty for the server itself and where there are no ACLs. */
+  /** The token's accessor ID; empty for the server's own calls and when ACLs are disabled. */
   readonly accessor: string
   readonly allows: Authorizer
-  /** The same for the same set of rules: answers made for one token are good for another with this key. */
+  /** Identifies the set of rules. Tokens with the same key can share cached results. */
   readonly key: string
-  /** Whether the caller may be told that something was left out. */
+  /** Whether the client may be told that results were filtered by ACLs. */
   readonly authenticated: boolean
-  /** Fires when a record changes that the rights are made of; undefined where these are not here, or nobody is asked for rights. */
+  /**
+   * Fires when a record that the permissions derive from changes. Undefined if those records are not stored locally or
+   * ACLs do not apply.
+   */
   readonly grounds: Watch | undefined
 
   constructor(accessor: string, allows: Authorizer, key: string, authenticated: boolean, grounds?: Watch) {
@@ -35,29 +38,31 @@ export class Rights {
   }
 
   /**
-   * @param permission - as messages name it: `service:write`
-   * @param resource - the name it is about; empty where the permission has none
-   * @throws HanseError PERMISSION_DENIED unless `granted`
+   * Throws unless `granted` is true.
+   *
+   * @param permission - the permission as shown in messages, such as `service:write`
+   * @param resource - the resource name; empty if the permission has none
+   * @throws HanseError PERMISSION_DENIED
    */
   need(granted: boolean, permission: string, resource = ''): void {
     if (!granted) throw aclError('PERMISSION_DENIED', { accessor: this.accessor, permission, resource })
   }
 }
 
-/** The rights that all callers with the same key have in common. Shared answers are made with these alone. */
+/** The part of the permissions that all tokens with the same key share. Cached results may depend only on this part. */
 export type SharedRights = Pick<Rights, 'allows'>
 
-/** The rights of the server itself, and of everyone where there are no ACLs. */
+/** Full permissions, for the server's own calls and when ACLs are disabled. */
 export const ALL_RIGHTS = new Rights('', manageAll, '', false)
 
-/** A reply without what the caller may not see. */
+/** A reply after ACL filtering. */
 export interface FilteredReply<R> {
   readonly reply: R
-  /** Whether something was left out. */
+  /** Whether anything was removed. */
   readonly filtered: boolean
 }
 
-/** The items that pass; `filtered` tells whether any did not. A null list stays null. */
+/** Returns the visible items and whether any were removed. A null list stays null. */
 export function keep<T>(
   items: readonly T[] | null,
   visible: (item: T) => boolean,

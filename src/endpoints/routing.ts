@@ -1,5 +1,5 @@
 /**
- * Where a call has to be done: in this datacenter or in another one, by any server or by the leader, and for whom.
+ * RPC routing: selects the datacenter for a call, forwards leader-only calls, and restricts server-only calls.
  *
  * Source: docs/protocol/rpc.md §7.
  */
@@ -12,7 +12,7 @@ import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs,
 import type { Ports } from './ports.ts'
 import type { Facts } from './rights.ts'
 
-/** Longest time for the leader's answer, the wait for an election included. */
+/** Timeout for the leader's response, including the wait for an election. */
 const LEADER_TIMEOUT_MS = 20_000
 
 interface Datacenters {
@@ -20,12 +20,12 @@ interface Datacenters {
   readonly primaryDatacenter: string
 }
 
-/** Where we are, and what is known here. */
+/** The local and primary datacenter names, with access to local state. */
 export interface Site extends Datacenters {
   readonly facts: Facts
 }
 
-/** The datacenter that has to do a call, if it is not this one. */
+/** Returns the datacenter to forward a call to, or undefined if it runs locally. */
 export function elsewhere<A extends RoutedArgs>(operation: Routed<A>, args: A, site: Site): string | undefined {
   const { datacenter, primaryDatacenter, facts } = site
   const { scope, route } = operation
@@ -38,8 +38,8 @@ export function elsewhere<A extends RoutedArgs>(operation: Routed<A>, args: A, s
 }
 
 /**
- * Refuses a call for the primary that has come from another datacenter: its sender takes this one for the primary, and
- * the call could be forwarded in a circle.
+ * Rejects a primary-only call from a datacenter that mistakes this one for the primary. Forwarding it could create a
+ * loop.
  *
  * @throws HanseError NOT_PRIMARY
  */
@@ -52,15 +52,15 @@ export function refuseAsPrimary(
   throw endpointError('NOT_PRIMARY', { operation: name, datacenter, primaryDatacenter })
 }
 
-/** What is known of who calls from the wire. */
+/** The identity of an RPC client. */
 export interface WireCaller {
-  /** The caller's address, for the log. */
+  /** The client's address, for logging. */
   readonly remote: string
-  /** Whether it has shown that it is a server of a datacenter, or of any; absent: it has not. */
+  /** Returns whether the client has authenticated as a server of a given datacenter, or of any. Unset if it has not. */
   readonly isServerOf?: ((datacenter: string | undefined) => boolean) | undefined
 }
 
-/** Refuses others than servers where only these may call. @throws HanseError SERVERS_ONLY */
+/** Rejects a server-only call from a client that is not a permitted server. @throws HanseError SERVERS_ONLY */
 export function checkCaller<A extends RoutedArgs>(
   operation: OperationBase<A, unknown>,
   args: A,
@@ -73,11 +73,12 @@ export function checkCaller<A extends RoutedArgs>(
 }
 
 /**
- * The way to have the leader do a call, where only that can and we are not it.
+ * Returns a function that forwards a call to the leader, if the operation is leader-only and this server is not the
+ * leader.
  *
- * @param servers - those of this datacenter; absent where there is only one
- * @param caller - its signal ends the call; asked for only where there is one to make, because it is costly to have
- * @returns takes encoded arguments and gives the encoded reply
+ * @param servers - this datacenter's servers; unset if there is only one
+ * @param caller - provides the abort signal, which is read lazily because it is expensive to create
+ * @returns a function from encoded arguments to the encoded reply
  */
 export function leaderCall(
   { name, onLeader }: Pick<AnyOperation, 'name' | 'onLeader'>,

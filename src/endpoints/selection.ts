@@ -1,12 +1,12 @@
 /**
- * How a list is narrowed and ordered: node metadata, tags, filter expressions, distance.
+ * Filtering and sorting of result lists by node metadata, tags, filter expressions and distance.
  */
 import { compileFilter, type FilterFields, type QuerySource } from '#codec'
 import type { ReadContext } from './operation.ts'
 
 type Metadata = Readonly<Record<string, string>> | null
 
-/** True when every wanted pair is there; a null or empty `wanted` wants everything. */
+/** Returns whether `meta` contains every wanted pair. A null or empty `wanted` matches everything. */
 export function hasMetadata(wanted: Metadata, meta: Metadata): boolean {
   if (wanted === null) return true
   return Object.entries(wanted).every(
@@ -20,7 +20,7 @@ interface TagQuery {
   readonly ServiceTags: readonly string[] | null
 }
 
-/** Tells whether tags hold all those wanted, without regard to case. `ServiceTag` is what old callers send. */
+/** Returns a case-insensitive test for the requested tags. Legacy clients send `ServiceTag`. */
 export function tagTest(query: TagQuery): (tags: readonly string[] | null) => boolean {
   const asked = query.ServiceTags?.length ? query.ServiceTags : [query.ServiceTag]
   const wanted = asked.filter((tag) => tag !== '').map((tag) => tag.toLowerCase())
@@ -31,13 +31,16 @@ export function tagTest(query: TagQuery): (tags: readonly string[] | null) => bo
   }
 }
 
-/** What a filter expression keeps. @throws HanseError FILTER_INVALID, with Consul's text */
+/** Applies a filter expression. @throws HanseError FILTER_INVALID, with Consul's text */
 export function filtered<T>(items: readonly T[], text: string, fields: FilterFields): readonly T[] {
   if (text === '') return items
   return items.filter(compileFilter(text, fields))
 }
 
-/** Sorts items by their distance from the asker; the order stays where distances are unknown or nobody asked. */
+/**
+ * Sorts items by distance from the source node. The order is unchanged if there is no source or the distances are
+ * unknown.
+ */
 export function nearestFirst<T>(
   items: readonly T[],
   source: QuerySource,

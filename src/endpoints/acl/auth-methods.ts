@@ -1,7 +1,8 @@
 /**
- * ACL.AuthMethod* and ACL.BindingRule*: whom a datacenter trusts to say who someone is, and what that is worth.
+ * ACL.AuthMethod* and ACL.BindingRule*: the identity providers that a datacenter trusts, and the permissions that their
+ * identities get.
  *
- * Both live in the datacenter where they are written and are not copied.
+ * Both are local to the datacenter they are written in and are not replicated.
  *
  * Source: docs/protocol/rpc.md §10 "ACL".
  */
@@ -37,7 +38,7 @@ import { readOperation, writeOperation } from '../operation.ts'
 import { refuseOvertaken } from '../overtaken.ts'
 import { byName, methodName, requireAclRead, requireAclWrite, requireTokens, storedObjects } from './common.ts'
 
-/** Tokens that one transaction deletes with their auth method. */
+/** Tokens deleted per transaction when their auth method is deleted. */
 const DELETED_AT_A_TIME = 64
 
 export const authMethodRead = readOperation({
@@ -80,7 +81,7 @@ export const authMethodSet = writeOperation({
       const before = tx.aclAuthMethods.get(AuthMethod.Name)
       if (CAS) refuseOvertaken(`auth method "${AuthMethod.Name}"`, before, AuthMethod.ModifyIndex)
       const primary = datacenter === primaryDatacenter
-      // Its rules and tokens name it as it was written first.
+      // Keep the original spelling of the name, which binding rules and tokens refer to.
       const Name = before?.Name ?? AuthMethod.Name
       const method = prepareAuthMethod({ ...AuthMethod, Name }, { before, primary, bounds: EXPIRATION_BOUNDS })
       tx.putAclAuthMethod(method)
@@ -90,7 +91,7 @@ export const authMethodSet = writeOperation({
   },
 })
 
-/** Deletes an auth method with its binding rules and all tokens that came through it. */
+/** Deletes an auth method, its binding rules and all tokens that it issued. */
 export const authMethodDelete = writeOperation({
   name: 'ACL.AuthMethodDelete',
   args: ACLAuthMethodDeleteRequest,
@@ -100,13 +101,13 @@ export const authMethodDelete = writeOperation({
   async run(context, { AuthMethodName }) {
     requireTokens(context)
     const { state } = context
-    // Another server may have made it a moment ago.
+    // Another server may have just created the auth method.
     await state.consistent()
     const method = state.read((tx) => tx.aclAuthMethods.get(AuthMethodName)).value
     if (method === undefined) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'auth method' })
     await deleteTokens(state, method.Name)
     await state.write((tx) => tx.deleteAclAuthMethod(method.Name))
-    // Tokens of logins that were under way.
+    // Delete the tokens of logins that were in flight.
     await deleteTokens(state, method.Name)
     return true
   },
@@ -134,7 +135,7 @@ export const bindingRuleRead = readOperation({
     ACLBindingRuleResponse.of({ BindingRule: tx.aclBindingRules.get(BindingRuleID) ?? null }),
 })
 
-/** Lists all binding rules, or those of one auth method. */
+/** Lists all binding rules, or the rules of one auth method. */
 export const bindingRuleList = readOperation({
   name: 'ACL.BindingRuleList',
   args: ACLBindingRuleListRequest,
@@ -148,7 +149,7 @@ export const bindingRuleList = readOperation({
     }),
 })
 
-/** Makes a binding rule, or changes the one with this ID. */
+/** Creates a binding rule, or updates the rule with this ID. */
 export const bindingRuleSet = writeOperation({
   name: 'ACL.BindingRuleSet',
   args: ACLBindingRuleSetRequest,

@@ -1,11 +1,10 @@
 /**
- * Reads many objects of access control from another datacenter, some at a time: an answer has to stay small.
+ * Reads ACL objects from another datacenter in batches, to keep each response small.
  */
 
-/** Objects that are asked for at a time. */
 const OBJECTS_PER_READ = 100
 
-/** Returns all that are found, each asked for once. */
+/** Reads each distinct ID once and returns the objects that exist. */
 export async function readInParts<T>(
   ids: Iterable<string>,
   read: (some: readonly string[]) => Promise<readonly T[] | null>,

@@ -1,8 +1,8 @@
 /**
- * ACL.BootstrapTokens, the objects that every datacenter has from its start, and ACL.Authorize.
+ * ACL.BootstrapTokens, ACL.Authorize, and the built-in ACL objects that every datacenter starts with.
  *
- * The bootstrap gives the first token, once. Whoever can write into the data directory of a server can allow another one, by
- * writing the index of the last bootstrap there: the reset index.
+ * Bootstrap issues the first token, once. An operator with write access to a server's data directory can allow another
+ * bootstrap by writing the index of the last one (the reset index) there.
  */
 import {
   aclError,
@@ -33,7 +33,7 @@ export const bootstrapTokens = writeOperation({
   args: ACLInitialTokenBootstrapRequest,
   reply: ACLToken,
   scope: 'datacenter',
-  anyone: 'before the first token nobody has one; after it this is refused',
+  anyone: 'no token exists before the bootstrap, and a second bootstrap is rejected',
   async run({ state, acl, datacenter, primaryDatacenter, random, clock }, { BootstrapSecret }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     if (datacenter !== primaryDatacenter) throw aclError('BOOTSTRAP_NOT_PRIMARY', { primaryDatacenter })
@@ -62,14 +62,14 @@ export const bootstrapTokens = writeOperation({
   },
 })
 
-/** Tells what the caller's token allows, for user interfaces. */
+/** Checks permissions of the request's token on behalf of a user interface. */
 export const authorize = callOperation({
   name: 'ACL.Authorize',
   args: RemoteACLAuthorizationRequest,
   reply: list(ACLAuthorizationResponse),
   scope: 'datacenter',
   bearer: ({ Token }) => Token,
-  anyone: 'a token may ask what it may do',
+  anyone: 'a token may query its own permissions',
   async run({ rights, acl }, { Requests }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     return decisions(rights.allows, Requests)
@@ -81,16 +81,16 @@ export const replicationStatus = callOperation({
   args: DCSpecificRequest,
   reply: ACLReplicationStatus,
   scope: 'datacenter',
-  // It is the leader that copies.
+  // Replication runs on the leader.
   onLeader: true,
-  anyone: 'how far copies are, without what is in them',
+  anyone: 'reports replication progress but no replicated data',
   run: async ({ acl }) => acl.replicationStatus(),
 })
 
 /**
- * Writes the builtin policies, the anonymous token, and the token that the configuration names as the first one.
+ * Creates the built-in policies, the anonymous token and the configured initial management token.
  *
- * @param initialManagement - its secret; empty for none
+ * @param initialManagement - secret of the initial management token; empty for none
  */
 export async function seedAcls(
   state: State,

@@ -1,5 +1,5 @@
 /**
- * What the ACL operations share: who may use them, and the tables as checks of new objects see them.
+ * Helpers shared by the ACL operations: permission checks, and the table lookups used to validate new objects.
  */
 
 import { type Authorizer, aclError, isExpired, type StoredObjects } from '#acl'
@@ -18,19 +18,19 @@ import type { CallContext } from '../operation.ts'
 import type { Facts, Rights } from '../rights.ts'
 import { linked } from '../token-resolver.ts'
 
-/** Refuses callers that may not read access control. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
+/** Requires `acl:read`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
 export function requireAclRead(rights: Rights, { acl }: Facts): void {
   if (!acl.enabled) throw aclError('ACL_DISABLED', {})
   rights.need(rights.allows.aclRead(), 'acl:read')
 }
 
-/** Refuses callers that may not change access control. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
+/** Requires `acl:write`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
 export function requireAclWrite(rights: Rights, { acl }: Facts): void {
   if (!acl.enabled) throw aclError('ACL_DISABLED', {})
   rights.need(rights.allows.aclWrite(), 'acl:write')
 }
 
-/** The tables as the writing transaction sees them, so that check and write are one. */
+/** Returns ACL lookups bound to the write transaction, so that validation and write are atomic. */
 export function storedObjects(tx: ReadTx): StoredObjects {
   return {
     policyById: (id) => tx.aclPolicies.get(id),
@@ -45,8 +45,9 @@ export function storedObjects(tx: ReadTx): StoredObjects {
 }
 
 /**
- * The tables as a token that is written sees them. After the decision to follow a primary, the datacenter's own policies and roles
- * stay until the first copying deletes them. A link to one goes to its copy instead: else the token would lose what it denies.
+ * Returns the ACL lookups for writing a token. After `federation follow-primary`, the datacenter's own policies and
+ * roles remain until the first replication round deletes them. Links to them resolve to their copies instead, or the
+ * token would lose its deny rules.
  */
 export function objectsForToken(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
   const stored = storedObjects(tx)
@@ -73,21 +74,25 @@ function copyOf<T extends { readonly ID: string }>(
   return id === undefined ? own : (byId(id) ?? own)
 }
 
-/** An auth method's name as it is stored, and as its rules and tokens have it. */
+/** Returns the stored spelling of an auth method's name, which its binding rules and tokens use. */
 export function methodName(tx: ReadTx, name: string): string {
   return tx.aclAuthMethods.get(name)?.Name ?? name
 }
 
-/** The most decisions that one call may ask for. */
+/** Maximum number of authorization checks in one request. */
 export const MAX_AUTHORIZATIONS = 64
 
-/** Answers whether each of these is allowed. @throws HanseError PERMISSION_REFUSED, RESOURCE_UNKNOWN, ACCESS_UNKNOWN */
+/**
+ * Evaluates a batch of authorization checks. @throws HanseError PERMISSION_REFUSED, RESOURCE_UNKNOWN, ACCESS_UNKNOWN
+ */
 export function decisions(
   authorizer: Authorizer,
   requests: readonly ACLAuthorizationRequest[] | null,
 ): ACLAuthorizationResponse[] {
   if (requests !== null && requests.length > MAX_AUTHORIZATIONS) {
-    throw aclError('PERMISSION_REFUSED', { reason: `more than ${MAX_AUTHORIZATIONS} questions at a time` })
+    throw aclError('PERMISSION_REFUSED', {
+      reason: `more than ${MAX_AUTHORIZATIONS} authorization checks in one request`,
+    })
   }
   return (requests ?? []).map((request) => {
     const Allow = authorizer.allows(request.Resource, request.Access, request.Segment)
@@ -99,26 +104,32 @@ export function byName<T extends { readonly Name: string }>(items: readonly T[])
   return [...items].sort((a, b) => (a.Name < b.Name ? -1 : 1))
 }
 
-/** Logins make tokens, and local ones need copies of the global ones. @throws HanseError ACL_DISABLED, INVALID_REQUEST */
+/**
+ * Requires support for local tokens, which logins create and which need token replication in a secondary. @throws
+ * HanseError ACL_DISABLED, INVALID_REQUEST
+ */
 export function requireTokens(context: CallContext): void {
   if (!context.acl.enabled) throw aclError('ACL_DISABLED', {})
   if (keepsTokens(context)) return
   throw endpointError('INVALID_REQUEST', { text: 'Token replication is required for auth methods to function' })
 }
 
-/** Where local tokens and logins are possible: the primary, and a secondary that copies tokens. */
+/** Returns whether local tokens and logins are supported: in the primary, or in a secondary with token replication. */
 export function keepsTokens({ datacenter, primaryDatacenter, acl }: CallContext): boolean {
   return datacenter === primaryDatacenter || copiesTokens(acl)
 }
 
-/** Facts about an answer that is made for one caller alone. */
+/** A result that is computed for a single token, with its query metadata. */
 interface OwnAnswer<T> {
   readonly value: T
   readonly Index: number
   readonly KnownLeader: true
 }
 
-/** The policies and roles of a token, for its bearer. @throws HanseError ACL_NOT_FOUND; what the primary refuses with */
+/**
+ * Returns the policies and roles of the token with this secret. @throws HanseError ACL_NOT_FOUND, or the primary's
+ * error
+ */
 export async function linkedTo(
   { state, clock, acl, datacenter, primaryDatacenter, readToken }: CallContext,
   secret: string,
@@ -132,7 +143,7 @@ export async function linkedTo(
     if (value === undefined) throw aclError('ACL_NOT_FOUND', { subject: '' })
     return { value, ...meta }
   }
-  // The bearer has the token from the primary, and its policies may not be here yet.
+  // The token comes from the primary, and its policies may not have been replicated yet.
   const told = await readToken(ACLTokenGetRequest.of({ TokenID: secret, TokenIDType: 'secret', Expanded: true }))
   return { value: { policies: told.ExpandedPolicies ?? [], roles: told.ExpandedRoles ?? [] }, ...meta }
 }

@@ -1,9 +1,9 @@
 /**
- * ACL.Login and ACL.Logout: a token for what an outside identity provider says, and its end.
+ * ACL.Login and ACL.Logout: exchange a credential of an external identity provider for a token, and delete that token.
  *
- * A login runs in the datacenter that is named, with its auth methods; a global token comes from the primary's. It needs no
- * token, and an identity provider may be asked about each: so the number of logins at one time is limited, and clients take
- * turns.
+ * A login runs in the requested datacenter with that datacenter's auth methods; only the primary's methods issue global
+ * tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency is limited and
+ * clients are queued fairly.
  *
  * Source: docs/protocol/rpc.md §10 "Login".
  */
@@ -23,7 +23,7 @@ import { writeOperation } from '../operation.ts'
 import { type TurnLimits, Turns } from '../turns.ts'
 import { objectsForToken, requireTokens } from './common.ts'
 
-/** How many logins through one auth method run and wait at a time. */
+/** Limits on running and queued logins per auth method. */
 export const LOGINS: TurnLimits = { running: 64, waiting: 2048 }
 
 interface ReadyMethod {
@@ -31,13 +31,16 @@ interface ReadyMethod {
   readonly turns: Turns
 }
 
-/** A stored method stays the same object until it changes; what is ready for logins holds fetched keys. */
+/**
+ * Cache of instantiated auth methods, which hold fetched keys. A stored method keeps its object identity until it
+ * changes.
+ */
 const ready = new WeakMap<ACLAuthMethod, ReadyMethod>()
 
 function readyMethod(stored: ACLAuthMethod, clock: Clock): ReadyMethod {
   const known = ready.get(stored)
   if (known !== undefined) return known
-  const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins wait' })
+  const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins are queued' })
   const method = authMethod(stored, { transport: httpsTransport, clock })
   const made = { method, turns: new Turns(LOGINS, refusal) }
   ready.set(stored, made)
@@ -49,7 +52,7 @@ export const login = writeOperation({
   args: ACLLoginRequest,
   reply: ACLToken,
   scope: 'datacenter',
-  anyone: 'who logs in has no token yet; the auth method decides',
+  anyone: 'a client that logs in has no token yet; the auth method authenticates it',
   async run(context, { Auth }) {
     requireTokens(context)
     const { state, random, clock, datacenter, primaryDatacenter } = context
@@ -61,18 +64,19 @@ export const login = writeOperation({
     const identity = await turns.take(networkOf(context.remoteAddress), () =>
       through.login(Auth.BearerToken, context.signal()),
     )
-    // A rule that has not arrived here is no condition of the commit, and the token would lack its grants and denials for good.
+    // The commit does not check binding rules that this server has not seen yet, so the token would permanently lack
+    // their grants and denials.
     await state.consistent()
     const { value } = await state.write((tx) => {
-      // The method may have gone, or changed, while its provider was asked.
+      // The auth method may have been changed or deleted during the call to its provider.
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
       const stored = objectsForToken(tx, context)
       const matching = matchingRules(tx.aclBindingRules.ofAuthMethod(method.Name), identity, shape)
-      // Looked up one by one, each must still be there at the commit: one that was deleted a moment ago gives nothing.
+      // Read each rule by ID so that the commit requires it to exist: a rule that was just deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
       const links = bindIdentity(rules, identity, stored, datacenter)
       if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })
-      // Only the primary makes global tokens: a former one has methods for them still.
+      // Only the primary issues global tokens. A former primary may still have auth methods with global locality.
       const TokenLocality = datacenter === primaryDatacenter ? method.TokenLocality : 'local'
       const token = loginToken({ ...method, TokenLocality }, links, Auth.Meta, {
         stored,
@@ -86,7 +90,7 @@ export const login = writeOperation({
   },
 })
 
-/** Ends the token that it is called with. */
+/** Deletes the token that the request was made with. */
 export const logout = writeOperation({
   name: 'ACL.Logout',
   args: ACLLogoutRequest,
@@ -94,7 +98,7 @@ export const logout = writeOperation({
   scope: 'datacenter',
   inPrimary: ({ Token }, { look }) => Token !== '' && look((tx) => tx.aclTokens.bySecret(Token))?.Local !== true,
   missesRecord: ({ Token }, { look }) => Token !== '' && look((tx) => tx.aclTokens.bySecret(Token)) === undefined,
-  anyone: 'who has a token may end it',
+  anyone: 'the holder of a token may delete it',
   async run({ state, acl, clock }, { Token }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     await state.write((tx) => {

@@ -1,5 +1,5 @@
 /**
- * ACL.Policy*: what tokens and roles may link to. Written in the primary; secondaries have copies.
+ * ACL.Policy*: operations on ACL policies, which are written in the primary datacenter and replicated to secondaries.
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
@@ -21,7 +21,7 @@ import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { refuseOvertaken } from '../overtaken.ts'
 import { byName, linkedTo, requireAclRead, requireAclWrite, storedObjects } from './common.ts'
 
-/** Reads one policy by ID or by name; the reply has none where there is none. */
+/** Reads a policy by ID or name. `Policy` is null if it does not exist. */
 export const policyRead = readOperation({
   name: 'ACL.PolicyRead',
   args: ACLPolicyGetRequest,
@@ -47,7 +47,7 @@ export const policyList = readOperation({
     ACLPolicyListResponse.of({ Policies: byName(tx.aclPolicies.all()).map((policy) => ACLPolicyListStub.of(policy)) }),
 })
 
-/** The policies with these IDs; those that are not there are left out. */
+/** Reads policies by ID, omitting unknown IDs. */
 export const policyBatchRead = readOperation({
   name: 'ACL.PolicyBatchRead',
   args: ACLPolicyBatchGetRequest,
@@ -59,21 +59,22 @@ export const policyBatchRead = readOperation({
 })
 
 /**
- * Reads those of the given policies that the caller's own token links to; so a secondary learns what a token may do.
+ * Reads the requested policies that are linked to the request's own token. Secondaries use this to resolve a token's
+ * permissions.
  */
 export const policyResolve = callOperation({
   name: 'ACL.PolicyResolve',
   args: ACLPolicyBatchGetRequest,
   reply: ACLPolicyBatchResponse,
   scope: 'datacenter',
-  anyone: 'a token may read the policies that it links to, and no others',
+  anyone: 'a token may read only the policies that it links to',
   async run(context, { PolicyIDs, Token }) {
     const { value, ...meta } = await linkedTo(context, Token)
     return ACLPolicyBatchResponse.of({ ...meta, Policies: value.policies.filter(({ ID }) => PolicyIDs?.includes(ID)) })
   },
 })
 
-/** Makes a policy, or changes the one with this ID. */
+/** Creates a policy, or updates the policy with this ID. */
 export const policySet = writeOperation({
   name: 'ACL.PolicySet',
   args: ACLPolicySetRequest,
@@ -91,7 +92,7 @@ export const policySet = writeOperation({
   },
 })
 
-/** Deletes a policy; links to it stay and grant nothing. */
+/** Deletes a policy. Links to it remain but grant nothing. */
 export const policyDelete = writeOperation({
   name: 'ACL.PolicyDelete',
   args: ACLPolicyDeleteRequest,

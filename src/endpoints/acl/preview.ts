@@ -1,6 +1,6 @@
 /**
- * Hanse.ACLPreview: what a policy, role or token would allow, before it is written. The code that decides about requests
- * answers it, so that there is no second opinion.
+ * Hanse.ACLPreview: evaluates a policy, role or token before it is written. It uses the same authorizer as real
+ * requests, so the two cannot disagree.
  */
 import { checkIdentities, compileAuthorizer, mergeRules, parseRules, policiesInForce } from '#acl'
 import { ACLPreview, ACLPreviewRequest, ACLToken } from '#codec'
@@ -8,7 +8,7 @@ import { callOperation } from '../operation.ts'
 import { linked } from '../token-resolver.ts'
 import { decisions, requireAclRead } from './common.ts'
 
-/** Answers from the policies and roles that this datacenter has, as they count in the one that `Datacenter` names. */
+/** Evaluates this datacenter's policies and roles as they would apply in `Datacenter`. */
 export const preview = callOperation({
   name: 'Hanse.ACLPreview',
   args: ACLPreviewRequest,

@@ -1,17 +1,18 @@
 /**
- * Removes tokens that have ended: they are refused from that moment on, and take no room a little later.
+ * Garbage collection of expired ACL tokens. A token is rejected as soon as it expires and is deleted shortly
+ * afterwards.
  *
- * Global ones are the primary's to remove; copies follow.
+ * The primary deletes global tokens, and replication propagates the deletion.
  */
 import { isExpired } from '#acl'
 import { type Clock, type Logger, messageOf } from '#base'
 import type { State } from '#state'
 
 const REAP_INTERVAL_MS = 5_000
-/** Tokens removed in one transaction. */
+/** Tokens deleted per transaction. */
 const REAPED_AT_A_TIME = 48
 
-/** Deletes tokens whose time is over, every few seconds. @returns what stops it */
+/** Deletes expired tokens every few seconds. @returns a function that stops the reaper */
 export function reapExpiredTokens(
   state: State,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
@@ -24,7 +25,7 @@ export function reapExpiredTokens(
         for (const { AccessorID } of ended.slice(0, REAPED_AT_A_TIME)) tx.deleteAclToken(AccessorID)
       })
     } catch (error) {
-      log.debug('expired tokens were not removed', { error: messageOf(error) })
+      log.debug('failed to delete expired tokens', { error: messageOf(error) })
     }
   }
   const timer = clock.every(REAP_INTERVAL_MS, () => void reap())

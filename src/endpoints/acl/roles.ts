@@ -1,6 +1,6 @@
 /**
- * ACL.Role*: policies and identities under one name, for tokens to link to. Written in the primary; secondaries have
- * copies.
+ * ACL.Role*: operations on ACL roles, which are named sets of policies and identities. Roles are written in the primary
+ * datacenter and replicated to secondaries.
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
@@ -21,12 +21,12 @@ import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { refuseOvertaken } from '../overtaken.ts'
 import { byName, linkedTo, requireAclRead, requireAclWrite, storedObjects } from './common.ts'
 
-/** The role with today's names of its policies. */
+/** Returns the role with the current names of its policies. */
 function shown(tx: ReadTx, role: ACLRole): ACLRole {
   return { ...role, Policies: currentLinks(role.Policies, (id) => tx.aclPolicies.get(id)) }
 }
 
-/** Reads one role by ID or by name; the reply has none where there is none. */
+/** Reads a role by ID or name. `Role` is null if it does not exist. */
 export const roleRead = readOperation({
   name: 'ACL.RoleRead',
   args: ACLRoleGetRequest,
@@ -42,7 +42,7 @@ export const roleRead = readOperation({
   },
 })
 
-/** Lists all roles, or those that link to `Policy`. */
+/** Lists all roles, or the roles that link to `Policy`. */
 export const roleList = readOperation({
   name: 'ACL.RoleList',
   args: ACLRoleListRequest,
@@ -55,7 +55,7 @@ export const roleList = readOperation({
   },
 })
 
-/** The roles with these IDs; those that are not there are left out. */
+/** Reads roles by ID, omitting unknown IDs. */
 export const roleBatchRead = readOperation({
   name: 'ACL.RoleBatchRead',
   args: ACLRoleBatchGetRequest,
@@ -68,20 +68,20 @@ export const roleBatchRead = readOperation({
     }),
 })
 
-/** Reads those of the given roles that the caller's own token links to. */
+/** Reads the requested roles that are linked to the request's own token. */
 export const roleResolve = callOperation({
   name: 'ACL.RoleResolve',
   args: ACLRoleBatchGetRequest,
   reply: ACLRoleListResponse,
   scope: 'datacenter',
-  anyone: 'a token may read the roles that it links to, and no others',
+  anyone: 'a token may read only the roles that it links to',
   async run(context, { RoleIDs, Token }) {
     const { value, ...meta } = await linkedTo(context, Token)
     return ACLRoleListResponse.of({ ...meta, Roles: value.roles.filter(({ ID }) => RoleIDs?.includes(ID)) })
   },
 })
 
-/** Makes a role, or changes the one with this ID. */
+/** Creates a role, or updates the role with this ID. */
 export const roleSet = writeOperation({
   name: 'ACL.RoleSet',
   args: ACLRoleSetRequest,
@@ -103,7 +103,7 @@ export const roleSet = writeOperation({
   },
 })
 
-/** Deletes a role; links to it stay and grant nothing. */
+/** Deletes a role. Links to it remain but grant nothing. */
 export const roleDelete = writeOperation({
   name: 'ACL.RoleDelete',
   args: ACLRoleDeleteRequest,

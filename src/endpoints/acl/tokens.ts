@@ -1,7 +1,8 @@
 /**
- * ACL.Token*: reading and writing tokens. Global ones are written in the primary, local ones where they are made.
+ * ACL.Token*: operations on ACL tokens. Global tokens are written in the primary datacenter, local tokens in their own
+ * datacenter.
  *
- * A secret is shown to its bearer and to those who may write ACLs; to all others it is hidden.
+ * A token's secret is redacted unless the client presents that secret or has `acl:write`.
  *
  * Source: docs/protocol/rpc.md §7, §10 "ACL".
  */
@@ -41,7 +42,7 @@ import { keepsTokens, methodName, objectsForToken, requireAclRead, requireAclWri
 
 const BY_SECRET = 'secret'
 
-/** The token with today's names of what it links to. */
+/** Returns the token with the current names of its policies and roles. */
 function shown(tx: ReadTx, token: ACLToken): ACLToken {
   return {
     ...token,
@@ -50,16 +51,21 @@ function shown(tx: ReadTx, token: ACLToken): ACLToken {
   }
 }
 
-/** By what this datacenter is known at this moment, for those who copy it. */
+/**
+ * Returns this datacenter's current identity (trust domain, data set, CA roots), for the secondaries that replicate
+ * from it.
+ */
 function sourceIn(tx: ReadTx): PrimaryRoots {
   const { TrustDomain, DataSet, DataOrigin, Roots } = rootsIn(tx)
   return { TrustDomain, DataSet, DataOrigin, Roots: Roots?.map(({ ID, Active }) => ({ ID, Active })) ?? null }
 }
 
-/** Reads go to the primary where tokens are not copied here. */
+/** Without token replication, token reads are forwarded to the primary. */
 const readsInPrimary = ({ acl }: Facts): boolean => acl.enabled && !acl.replicatesTokens
 
-/** Reads one token by its accessor, or by its secret, for which no right is needed. @throws HanseError ACL_NOT_FOUND */
+/**
+ * Reads a token by accessor ID or by secret. Reading by secret requires no permission. @throws HanseError ACL_NOT_FOUND
+ */
 export const tokenRead = readOperation({
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
@@ -97,7 +103,7 @@ export const tokenRead = readOperation({
   },
 })
 
-/** Lists the tokens that pass the conditions, each with its links but without the rules that these come to. */
+/** Lists the tokens that match the filters, with their links but without the expanded rules. */
 export const tokenList = readOperation({
   name: 'ACL.TokenList',
   args: ACLTokenListRequest,
@@ -107,7 +113,7 @@ export const tokenList = readOperation({
   authorize: (_, rights, facts) => requireAclRead(rights, facts),
   query(tx, given, context) {
     const args = { ...given, AuthMethod: methodName(tx, given.AuthMethod) }
-    // Asking for neither means both.
+    // Setting neither flag includes both local and global tokens.
     const both = args.IncludeLocal === args.IncludeGlobal
     const tokens = candidates(tx, args)
       .filter(({ Local }) => both || Local === args.IncludeLocal)
@@ -134,7 +140,7 @@ function matches(token: ACLToken, { Role, AuthMethod, ServiceName }: TokenCondit
   )
 }
 
-/** The tokens with these accessors; those that are not there are left out. */
+/** Reads tokens by accessor ID, omitting unknown IDs. */
 export const tokenBatchRead = readOperation({
   name: 'ACL.TokenBatchRead',
   args: ACLTokenBatchGetRequest,
@@ -162,7 +168,7 @@ function withoutSecrets<T extends { readonly SecretID: string }, R extends { rea
   return { reply: { ...reply, Tokens }, filtered: false }
 }
 
-/** Makes a token (`Create`, or no accessor) or changes one. */
+/** Creates a token (if `Create` is set or the accessor ID is empty) or updates an existing token. */
 export const tokenSet = writeOperation({
   name: 'ACL.TokenSet',
   args: ACLTokenSetRequest,
@@ -181,7 +187,7 @@ export const tokenSet = writeOperation({
     }),
 })
 
-/** Makes a token with the rights of another one. */
+/** Creates a token with the same permissions as an existing token. */
 export const tokenClone = writeOperation({
   name: 'ACL.TokenClone',
   args: ACLTokenSetRequest,
@@ -218,7 +224,7 @@ async function write({ state }: CallContext, make: (tx: WriteTx) => ACLToken): P
   )
 }
 
-/** Returns whether a token is global; one that is not here can only be the primary's. */
+/** Returns whether a token is global. A token that is missing locally can only be a global token of the primary. */
 function isGlobal(accessor: string, { look }: Facts): boolean {
   return look((tx) => tx.aclTokens.get(accessor))?.Local !== true
 }

@@ -1,8 +1,8 @@
 /**
- * AutoEncrypt.Sign: the certificate by which a client agent speaks to the servers of its datacenter, for an agent that has
- * none yet, and what it has to trust from then on.
+ * AutoEncrypt.Sign: issues the TLS certificate that a client agent uses for RPC to its servers, along with the CA roots
+ * to trust.
  *
- * Only a client agent gets one, for its own name, by the rights of the token that comes with the request.
+ * Only client agents get a certificate, and only for a node name that the request's token has write permission on.
  *
  * Source: docs/protocol/federation.md §12; Consul's documentation of `auto_encrypt`.
  */
@@ -21,7 +21,7 @@ export const sign = callOperation({
   authorize({ CSR }, rights) {
     const { id } = csrIdentity(CSR)
     if (id.kind !== 'agent') {
-      const text = 'Cannot sign CSR: only client agents get a certificate by auto_encrypt'
+      const text = 'Cannot sign CSR: auto_encrypt issues certificates only to client agents'
       throw endpointError('INVALID_REQUEST', { text })
     }
     rights.need(rights.allows.nodeWrite(id.node), 'node:write', id.node)
@@ -30,7 +30,7 @@ export const sign = callOperation({
     const { datacenter, ports, state } = context
     if (!ports.autoEncrypt) throw endpointError('AUTO_ENCRYPT_DISABLED', {})
     if (Datacenter !== '' && Datacenter.toLowerCase() !== datacenter) {
-      const text = `Cannot sign CSR for an agent of datacenter "${Datacenter}": these are the servers of "${datacenter}"`
+      const text = `Cannot sign CSR for an agent in datacenter "${Datacenter}": this server is in datacenter "${datacenter}"`
       throw endpointError('INVALID_REQUEST', { text })
     }
     const IssuedCert = await portOf(context).sign(CSR)

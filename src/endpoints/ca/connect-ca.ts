@@ -1,8 +1,8 @@
 /**
- * ConnectCA.*: the federation's roots, and what this datacenter's authority signs.
+ * ConnectCA.*: the federation's CA roots, the CA configuration, and certificate signing.
  *
- * Roots are read from the tables, so they are there while the primary is away. The authority itself is behind a port:
- * what it signs depends on keys and time, not on tables alone.
+ * Roots are read from the state store, so they remain available while the primary is unreachable. The CA is accessed
+ * through `CAPort`, because signing depends on keys and time as well as on stored state.
  *
  * Source: docs/protocol/federation.md §9, docs/protocol/rpc.md §10 "ConnectCA".
  */
@@ -29,13 +29,13 @@ function requireOperatorWrite(rights: Rights): void {
   rights.need(rights.allows.operatorWrite(), 'operator:write')
 }
 
-/** Returns the certificate authority of this datacenter. @throws CONNECT_DISABLED */
+/** Returns this datacenter's CA. @throws CONNECT_DISABLED */
 export function portOf({ ports }: CallContext): CAPort {
   if (!ports.ca) throw endpointError('CONNECT_DISABLED', {})
   return ports.ca
 }
 
-/** Returns the trusted roots of the whole federation; there are none until they are known here. */
+/** Returns the federation's trusted CA roots. The list is empty until this datacenter has received them. */
 export function rootsIn(tx: ReadTx): IndexedCARoots {
   const { ID = '', Origin = '' } = tx.dataSet() ?? {}
   const data = { DataSet: ID, DataOrigin: Origin === UNKNOWN_ORIGIN ? '' : Origin || ID }
@@ -57,7 +57,7 @@ export const roots = readOperation({
   args: DCSpecificRequest,
   reply: IndexedCARoots,
   scope: 'datacenter',
-  anyone: 'whoever verifies a certificate needs them, and they hold nothing secret',
+  anyone: 'CA roots are public, and every client that verifies a certificate needs them',
   query: rootsIn,
 })
 
@@ -66,7 +66,7 @@ export const configurationGet = callOperation({
   args: DCSpecificRequest,
   reply: CAConfiguration,
   scope: 'datacenter',
-  // As in Consul, reading it needs the right to write.
+  // As in Consul, reading the configuration requires write permission.
   authorize: (_, rights) => requireOperatorWrite(rights),
   async run(context) {
     portOf(context)
@@ -77,7 +77,7 @@ export const configurationGet = callOperation({
   },
 })
 
-/** Changes the configuration of the datacenter asked; another kind of key makes a new root or intermediate. */
+/** Updates the target datacenter's CA configuration. Changing the key type rotates the root or intermediate. */
 export const configurationSet = writeOperation({
   name: 'ConnectCA.ConfigurationSet',
   args: CARequest,
@@ -92,7 +92,7 @@ export const configurationSet = writeOperation({
   },
 })
 
-/** Signs a leaf of this datacenter for whoever may have its name. */
+/** Signs a leaf certificate if the token has write permission on the identity in the CSR. */
 export const sign = callOperation({
   name: 'ConnectCA.Sign',
   args: CASignRequest,
@@ -110,7 +110,7 @@ export const sign = callOperation({
   run: (context, { CSR }) => portOf(context).sign(CSR),
 })
 
-/** Signs the intermediate of a secondary; only the primary does. */
+/** Signs a secondary datacenter's intermediate CA. Only the primary can do this. */
 export const signIntermediate = callOperation({
   name: 'ConnectCA.SignIntermediate',
   args: CASignRequest,

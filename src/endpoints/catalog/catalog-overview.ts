@@ -1,5 +1,5 @@
 /**
- * Internal.CatalogOverview: the health of the whole catalog in numbers.
+ * Internal.CatalogOverview: health counts for all nodes, services and checks.
  */
 import { CatalogSummary, DCSpecificRequest, type HealthCheck, HealthSummary } from '#codec'
 import type { ReadTx } from '#state'
@@ -29,7 +29,7 @@ function summarize(tx: ReadTx): CatalogSummary {
   return CatalogSummary.of({ Nodes: [...nodes.values()], Services: byName(services), Checks: byName(checks) })
 }
 
-/** Returns the worst status of the checks, which is "passing" where there are none. */
+/** Returns the worst status of the checks, or "passing" if there are none. */
 function worst(checks: readonly HealthCheck[]): Status {
   if (checks.some(({ Status }) => Status === 'critical')) return 'Critical'
   return checks.some(({ Status }) => Status === 'warning') ? 'Warning' : 'Passing'

@@ -1,8 +1,8 @@
 /**
- * Catalog.Register and Catalog.Deregister: what may come into the catalog, and in what form.
+ * Catalog.Register and Catalog.Deregister: validation, normalization and writing of catalog entries.
  *
- * Everything is checked before anything is written, and one registration is one transaction. Who may do it is asked before
- * anything else, and once more in that transaction: what is there may have become another's meanwhile.
+ * A registration is fully validated first and then written in one transaction. ACLs are checked up front and again
+ * inside the transaction, because the existing entry may have changed owner in between.
  */
 import { ipToBytes } from '#base'
 import {
@@ -21,14 +21,14 @@ import { writeOperation } from '../operation.ts'
 import { requireRightsToDeregister, requireRightsToRegisterNode, SERF_HEALTH } from './registration-rights.ts'
 import { addressedInstance } from './virtual-addresses.ts'
 
-/** More would not fit one transaction. */
+/** More checks would not fit in one transaction. */
 const MAX_CHECKS_PER_REQUEST = 60
 
 function invalid(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
 }
 
-/** Brings a node, a service on it and checks of both into the catalog; what is there already stays as it is. */
+/** Registers a node and, optionally, a service and checks. Other entries on the node are left unchanged. */
 export const register = writeOperation({
   name: 'Catalog.Register',
   args: RegisterRequest,
@@ -45,7 +45,8 @@ export const register = writeOperation({
       if (service !== undefined) {
         const before = tx.services.get(name, service.ID)
         refuseAnyAddress(service, before?.Address)
-        // The server's own agent syncs what it has accepted already, perhaps as an earlier release.
+        // Skip validation for the server's own agent, which syncs services that it has already accepted, possibly under
+        // an earlier release.
         if (context.remoteAddress !== '') checkProxy(service, before, context.datacenter)
         tx.putService(name, addressedInstance(tx, service))
       }
@@ -55,7 +56,7 @@ export const register = writeOperation({
   },
 })
 
-/** Refuses a registration without a node's name or address, or with a malformed node ID. */
+/** Rejects a registration with a missing node name or address, or a malformed node ID. */
 export function checkNode(args: RegisterRequest): void {
   if (args.Node === '') throw invalid('Must provide node')
   if (args.Address === '' && !args.SkipNodeUpdate) throw invalid('Must provide address if SkipNodeUpdate is not set')
@@ -71,13 +72,13 @@ function checkNodeId(id: string): void {
   if (bad !== undefined) throw invalid(`Bad node ID: encoding/hex: invalid byte: ${runeName(bad)}`)
 }
 
-/** Writes a character as Go prints a rune: U+007A 'z'. */
+/** Formats a character as Go prints a rune: U+007A 'z'. */
 function runeName(character: string): string {
   const code = character.codePointAt(0) ?? 0
   return `U+${code.toString(16).toUpperCase().padStart(4, '0')} '${character}'`
 }
 
-/** Checks a service that is registered, and fills in its ID and weights where they are missing. */
+/** Validates a service registration and fills in the default ID and weights. */
 export function completeService(service: NodeService): NodeService {
   if (service.Service === '') {
     throw invalid('Must provide service name (Service.Service) when service ID is provided')
@@ -96,13 +97,17 @@ export function completeService(service: NodeService): NodeService {
   }
 }
 
-/** Rejects the registration of a proxy that Envoy would reject, unless it is registered with that problem already. */
+/**
+ * Rejects a proxy registration that Envoy would reject, unless the existing registration already has the same problem.
+ */
 export function checkProxy(service: NodeService, before: NodeService | undefined, datacenter: string): void {
   const problem = newRegistrationProblem(service, before, datacenter)
   if (problem !== undefined) throw invalid(`Invalid proxy "${service.ID}": ${problem}`)
 }
 
-/** An address that stands for all of a machine (0.0.0.0) cannot be called; one that is registered already stays. */
+/**
+ * Rejects the unspecified address (0.0.0.0), which cannot be dialed, unless the service is already registered with it.
+ */
 function refuseAnyAddress({ Address }: NodeService, before: string | undefined): void {
   const isAny = ipToBytes(Address)?.every((byte) => byte === 0) === true
   if (isAny && Address !== before) throw invalid('Invalid service address')
@@ -118,7 +123,7 @@ function completeChecks(args: RegisterRequest): readonly HealthCheck[] {
   return given.map((check) => completeCheck(check, args.Node))
 }
 
-/** Checks a health check that is registered, and fills in its ID, node and status where they are missing. */
+/** Validates a health check registration and fills in the default ID, node and status. */
 export function completeCheck(check: HealthCheck, node: string): HealthCheck {
   const CheckID = check.CheckID === '' ? check.Name : check.CheckID
   if (CheckID === '') throw invalid(`Cannot register check of node "${node}": it has neither CheckID nor Name`)
@@ -128,7 +133,7 @@ export function completeCheck(check: HealthCheck, node: string): HealthCheck {
   return { ...check, CheckID, Node: node, Status: check.Status === '' ? 'critical' : check.Status }
 }
 
-/** Writes the node where the request changes it. @returns its name */
+/** Writes the node unless the request skips the update. @returns the node name */
 export function writeNode(tx: WriteTx, args: RegisterRequest, datacenter: string): string {
   const known = tx.nodes.get(args.Node)
   if (known !== undefined && args.SkipNodeUpdate) return known.Node
@@ -151,12 +156,12 @@ export function writeNode(tx: WriteTx, args: RegisterRequest, datacenter: string
   return args.Node
 }
 
-/** Returns all that runs on a node, which a new name of the node does not change. */
+/** Returns a node's services and checks, so that they can be moved when the node is renamed. */
 function takeAlong(tx: WriteTx, node: string): { services: readonly NodeService[]; checks: readonly HealthCheck[] } {
   return { services: tx.services.ofNode(node), checks: tx.checks.ofNode(node) }
 }
 
-/** A living node with another ID keeps its name. */
+/** Rejects a node name that belongs to a live node with a different ID. */
 function refuseTakenName(known: Node | undefined, tx: WriteTx, args: RegisterRequest): void {
   if (known === undefined || known.ID === '' || args.ID === '' || known.ID === args.ID.toLowerCase()) return
   const alive = tx.checks.get(known.Node, SERF_HEALTH)
@@ -166,7 +171,7 @@ function refuseTakenName(known: Node | undefined, tx: WriteTx, args: RegisterReq
   )
 }
 
-/** Takes a service, a check or a whole node out of the catalog. What is not there is no error. */
+/** Removes a service, a check or a whole node from the catalog. Removing a missing entry is not an error. */
 export const deregister = writeOperation({
   name: 'Catalog.Deregister',
   args: DeregisterRequest,

@@ -1,5 +1,5 @@
 /**
- * Catalog.*: the reads of nodes and services. Writes stand in catalog-write.ts.
+ * Catalog.*: read operations for nodes and services. The write operations are in catalog-write.ts.
  */
 import {
   DatacentersRequest,
@@ -36,13 +36,13 @@ export { gatewayServices } from './gateway-services.ts'
 export { virtualIpForService } from './virtual-addresses.ts'
 export { virtualUpstreams } from './virtual-upstreams.ts'
 
-/** Lists every known datacenter, nearest first, including those that cannot be reached now. */
+/** Lists all known datacenters, nearest first, including unreachable ones. */
 export const listDatacenters = callOperation({
   name: 'Catalog.ListDatacenters',
   args: DatacentersRequest,
   reply: list(string),
   scope: 'here',
-  anyone: 'names of datacenters say nothing of what is in them',
+  anyone: 'datacenter names reveal nothing about their contents',
   run: async ({ router }) => [...router.datacenters()],
 })
 
@@ -63,7 +63,7 @@ export const listNodes = readOperation({
   },
 })
 
-/** Names of services, each with the tags of its instances. */
+/** Lists service names, each with the tags of its instances. */
 export const listServices = readOperation({
   name: 'Catalog.ListServices',
   args: DCSpecificRequest,
@@ -82,7 +82,7 @@ export const listServices = readOperation({
   },
 })
 
-/** Returns the names and tags of the instances that the caller may see and wants. */
+/** Returns the names and tags of the instances that pass ACL filtering and the request's filters. */
 function namesWithTags(
   args: Pick<DCSpecificRequest, 'NodeMetaFilters' | 'Filter'>,
   { tx, rights }: SelectContext,
@@ -112,7 +112,7 @@ export const serviceList = readOperation({
   },
 })
 
-/** The instances of a service, or its mesh-capable ones. */
+/** Lists the instances of a service, or its mesh-capable instances. */
 export const serviceNodes = readOperation({
   name: 'Catalog.ServiceNodes',
   args: ServiceSpecificRequest,
@@ -155,7 +155,7 @@ function instancesFor(
   tx: ReadTx,
   args: Pick<ServiceSpecificRequest, 'Ingress' | 'PeerName' | 'ServiceName' | 'Connect'>,
 ): readonly ServiceInstance[] {
-  // Nothing comes from peers.
+  // Cluster peering is not supported.
   if (args.PeerName !== '') return []
   const before = (kind: 'ingress-gateway' | 'terminating-gateway') => {
     const gateways = gatewaysBefore(tx, kind, args.ServiceName)
@@ -167,7 +167,7 @@ function instancesFor(
   return [...tx.services.connectFor(args.ServiceName), ...before('terminating-gateway')]
 }
 
-/** One instance with its node, flattened. */
+/** Flattens an instance and its node into a `ServiceNode`. */
 function serviceNodeOf({ node, service }: ServiceInstance): ServiceNode {
   return ServiceNode.of({
     ID: node.ID,
@@ -197,7 +197,7 @@ function serviceNodeOf({ node, service }: ServiceInstance): ServiceNode {
   })
 }
 
-/** What runs on a node, by service ID; null for an unknown node. */
+/** Returns a node's services keyed by service ID, or null for an unknown node. */
 export const nodeServices = readOperation({
   name: 'Catalog.NodeServices',
   args: NodeSpecificRequest,
@@ -230,7 +230,7 @@ export const nodeServices = readOperation({
   },
 })
 
-/** What runs on a node, as a list. */
+/** Returns a node's services as a list. */
 export const nodeServiceList = readOperation({
   name: 'Catalog.NodeServiceList',
   args: NodeSpecificRequest,
@@ -271,7 +271,7 @@ function requireNode(args: NodeSpecificRequest): void {
   if (args.Node === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide node' })
 }
 
-/** A node is found by its name, or else by its ID. */
+/** Looks up the node by name, then by ID. */
 function servicesOn(
   tx: ReadTx,
   args: Pick<NodeSpecificRequest, 'Node' | 'PeerName'>,

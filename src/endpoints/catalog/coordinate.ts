@@ -1,5 +1,5 @@
 /**
- * Coordinate.*: where nodes and datacenters stand in the space whose distances are round-trip times.
+ * Coordinate.*: network coordinates of nodes and datacenters, used to estimate round-trip times.
  */
 import {
   CoordinateUpdateRequest,
@@ -16,7 +16,10 @@ import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { keep } from '../rights.ts'
 import { placeOf } from './distances.ts'
 
-/** Takes a node's own coordinate. One of a node that the catalog does not have (yet) is passed over: it comes again. */
+/**
+ * Stores a node's coordinate. Updates for nodes that are not in the catalog yet are dropped, since the node will send
+ * another.
+ */
 export const update = writeOperation({
   name: 'Coordinate.Update',
   args: CoordinateUpdateRequest,
@@ -47,7 +50,7 @@ export const listNodes = readOperation({
   },
 })
 
-/** The coordinates of one node, one per segment. */
+/** Returns a node's coordinates, one per network segment. */
 export const node = readOperation({
   name: 'Coordinate.Node',
   args: NodeSpecificRequest,
@@ -60,12 +63,12 @@ export const node = readOperation({
   query: (tx, args) => IndexedCoordinates.of({ Coordinates: tx.coordinates.ofNode(args.Node) }),
 })
 
-/** The servers of every datacenter in the WAN, with their coordinates there. */
+/** Lists the servers of every datacenter with their WAN coordinates. */
 export const listDatacenters = callOperation({
   name: 'Coordinate.ListDatacenters',
   args: Empty,
   reply: list(DatacenterMap),
   scope: 'here',
-  anyone: 'where servers are, as every member of the WAN pool knows',
+  anyone: 'every member of the WAN pool already knows the coordinates of the servers',
   run: async ({ router }) => [...router.datacenterMaps()],
 })

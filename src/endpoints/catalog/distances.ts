@@ -1,20 +1,20 @@
 /**
- * Distances between the nodes of this datacenter, for `?near=`.
+ * Estimated round-trip times between the nodes of this datacenter, for `?near=` sorting.
  *
- * They are read apart from the question itself: coordinates change all the time, and a list sorted by them must not
- * get a new index, nor wake those who wait for it, because of that.
+ * Coordinates are read outside the query. They change constantly and must not raise the index of a sorted list or wake
+ * its blocking queries.
  */
 import type { Coordinate as CoordinateRecord, NodeCoordinate, QuerySource } from '#codec'
 import { type Coordinate, coordinateDistanceS } from '#gossip'
 import type { State } from '#state'
 
-/** Returns the seconds from the asker to a node, which are infinite where the node's coordinate is not known. */
+/** Returns the round-trip time in seconds from the source node to a node, or infinity if the node has no coordinate. */
 export type Distance = (node: string) => number
 
 /**
- * Returns the distances from the node that asks to all others.
+ * Returns the distance function for a source node.
  *
- * @returns undefined where the asker's place is unknown or in another datacenter: then nothing is sorted
+ * @returns undefined if the source has no coordinate or is in another datacenter, in which case results stay unsorted
  */
 export function distancesFrom(state: State, datacenter: string, source: QuerySource): Distance | undefined {
   if (source.Node === '' || source.DisableNode || (source.Datacenter !== '' && source.Datacenter !== datacenter))
@@ -35,13 +35,13 @@ export function distancesFrom(state: State, datacenter: string, source: QuerySou
   return (node) => (node.toLowerCase() === asker ? 0 : (distances.get(node) ?? Number.POSITIVE_INFINITY))
 }
 
-/** Places in different segments cannot be compared. */
+/** Coordinates in different network segments are not comparable. */
 function between(a: NodeCoordinate, b: NodeCoordinate): number {
   if (a.Segment !== b.Segment || a.Coord === null || b.Coord === null) return Number.POSITIVE_INFINITY
   return coordinateDistanceS(placeOf(a.Coord), placeOf(b.Coord))
 }
 
-/** A coordinate as gossip computes with it. */
+/** Converts a stored coordinate to the type that the gossip layer uses. */
 export function placeOf(coordinate: CoordinateRecord): Coordinate {
   return { ...coordinate, Vec: coordinate.Vec ?? [] }
 }

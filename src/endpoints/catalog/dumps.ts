@@ -1,6 +1,6 @@
 /**
- * Internal.ServiceDump, NodeDump and NodeInfo: instances and nodes with all that belongs to them, for gateways, replication
- * and the web interface.
+ * Internal.ServiceDump, NodeDump and NodeInfo: complete dumps of instances and nodes, used by gateways, replication and
+ * the web interface.
  */
 import {
   CheckServiceNode,
@@ -21,7 +21,10 @@ import { filtered, hasMetadata, nearestFirst } from '../selection.ts'
 import { nodeReach, visibleInstances, visibleNodeInfos } from '../visible.ts'
 import { allLinks, seesLink } from './gateway-links.ts'
 
-/** All instances with their checks, or those of one kind: how other datacenters find the mesh gateways. */
+/**
+ * Lists all instances, or the instances of one kind, with their checks. Other datacenters use this to discover mesh
+ * gateways.
+ */
 export const serviceDump = readOperation({
   name: 'Internal.ServiceDump',
   args: ServiceDumpRequest,
@@ -43,7 +46,10 @@ export const serviceDump = readOperation({
   },
 })
 
-/** Ordinary services have no kind and are most of the catalog: it is then cheaper to depend on all than on each. */
+/**
+ * Typical services have no kind and make up most of the catalog, so one dependency on all instances is cheaper than one
+ * per instance.
+ */
 function instancesOfKind(tx: ReadTx, kind: string): readonly CheckServiceNode[] {
   if (kind === '') return tx.allInstances().filter(({ Service }) => Service?.Kind === '')
   return tx.services.ofKind(kind).map((instance) => checkedInstance(tx, instance))
@@ -53,7 +59,7 @@ function checkedInstance(tx: ReadTx, { node, service }: ServiceInstance): CheckS
   return CheckServiceNode.of({ Node: node, Service: service, Checks: tx.checks.forInstance(node.Node, service.ID) })
 }
 
-/** Lists every node with all that runs on it. */
+/** Lists every node with its services and checks. */
 export const nodeDump = readOperation({
   name: 'Internal.NodeDump',
   args: DCSpecificRequest,
@@ -67,7 +73,7 @@ export const nodeDump = readOperation({
   },
 })
 
-/** Reads one node with all that runs on it; the reply is empty for an unknown node. */
+/** Reads a node with its services and checks. The reply is empty for an unknown node. */
 export const nodeInfo = readOperation({
   name: 'Internal.NodeInfo',
   args: NodeSpecificRequest,

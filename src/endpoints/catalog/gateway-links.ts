@@ -1,5 +1,6 @@
 /**
- * Which services are behind an ingress or terminating gateway: what its config entry says, whether it is registered or not.
+ * Maps ingress and terminating gateways to their linked services. The links come from the gateway's config entry, even
+ * if the gateway is not registered.
  */
 import { foldCase } from '#base'
 import {
@@ -15,19 +16,19 @@ import { entrySource } from '../config/entry-source.ts'
 import type { SharedRights } from '../rights.ts'
 
 const ANY = '*'
-/** The servers themselves, which "*" does not mean. */
+/** The service of the servers, which the "*" wildcard does not match. */
 const SERVERS = 'consul'
 
-/** The kinds of gateways that have services behind them. */
+/** The gateway kinds that have linked services. */
 const KINDS = ['ingress-gateway', 'terminating-gateway'] as const
 type GatewayKind = (typeof KINDS)[number]
 
-/** The services that a config entry names, of either kind of gateway. */
+/** The services listed in the config entry of either gateway kind. */
 type Listed = readonly { readonly Name: string }[] | null
-/** Says of a service whether "*" means it at this place. */
+/** Returns whether a "*" wildcard at this position of the entry matches a service. */
 type Fits = (service: string) => boolean
 
-/** The links of a gateway to its services, by name, each with the port of its listener. */
+/** Returns a gateway's linked services, sorted by name, each with the port of its listener. */
 export function linksOf(tx: ReadTx, gateway: string): readonly GatewayService[] {
   const ingress = tx.configEntries.get('ingress-gateway', gateway)
   const terminating = tx.configEntries.get('terminating-gateway', gateway)
@@ -40,7 +41,7 @@ export function allLinks(tx: ReadTx): readonly GatewayService[] {
   return [...new Set(names)].flatMap((name) => linksOf(tx, name))
 }
 
-/** Returns whether the caller may know that a service is behind a gateway. */
+/** Returns whether the token may read both ends of a gateway-service link. */
 export function seesLink({ allows }: SharedRights, { Gateway, Service }: GatewayService): boolean {
   return allows.serviceRead(Gateway.Name) && allows.serviceRead(Service.Name)
 }
@@ -48,9 +49,9 @@ export function seesLink({ allows }: SharedRights, { Gateway, Service }: Gateway
 const compare = (one: string, other: string) => (one < other ? -1 : one > other ? 1 : 0)
 
 /**
- * The names of the gateways of one kind that a service is behind.
+ * Returns the names of the gateways of one kind that are linked to a service.
  *
- * This is asked with each question about a service of the mesh, so it makes no list of all that a gateway leads to.
+ * This runs for every query about a mesh service, so it avoids expanding each gateway's full service list.
  */
 export function gatewaysBefore(tx: ReadTx, kind: GatewayKind, service: string): ReadonlySet<string> {
   const wanted = foldCase(service)
@@ -67,19 +68,19 @@ export function gatewaysBefore(tx: ReadTx, kind: GatewayKind, service: string): 
   return new Set(found.map(({ Name }) => Name))
 }
 
-/** Whether "*" means a service: it has instances that are no proxies. */
+/** Returns whether "*" can match a service, which requires an instance that is not a proxy. */
 const isOrdinary = (tx: ReadTx, service: string): boolean =>
   service !== SERVERS && tx.services.named(service).some(({ service: { Kind } }) => Kind === '')
 
-/** Returns which services "*" means at a listener of this protocol. */
+/** Returns the filter for "*" on a listener with this protocol. */
 const speaks =
   (tx: ReadTx, protocol: string): Fits =>
   (service) =>
     serviceProtocol(entrySource(tx), service) === protocol
 
 /**
- * What takes the calls of the mesh to a service: sidecars and connect-native instances, and the terminating gateways that it
- * is behind.
+ * Returns the instances that accept mesh traffic for a service: sidecars, connect-native instances and linked
+ * terminating gateways.
  */
 export function instancesInMesh(tx: ReadTx, service: string): readonly CheckServiceNode[] {
   const own = tx.instances(service, { connect: true })
@@ -87,7 +88,7 @@ export function instancesInMesh(tx: ReadTx, service: string): readonly CheckServ
   return gateways.length === 0 ? own : [...own, ...gateways]
 }
 
-/** The instances of the gateways of one kind that a service is behind, with their checks. */
+/** Returns the instances, with their checks, of the gateways of one kind that are linked to a service. */
 export function instancesBefore(tx: ReadTx, kind: GatewayKind, service: string): readonly CheckServiceNode[] {
   const instances = [...gatewaysBefore(tx, kind, service)].flatMap((name) => tx.instances(name))
   return instances.filter(({ Service }) => Service?.Kind === kind)
@@ -120,14 +121,14 @@ function exitLinks(tx: ReadTx, { Name, Services, CreateIndex, ModifyIndex }: Ter
 
 interface Meant<T> {
   readonly name: string
-  /** What the entry says of it, or of "*". */
+  /** The item of the config entry that matched, by name or as "*". */
   readonly said: T
   readonly FromWildcard: boolean
 }
 
 /**
- * The services that an entry lists, each in one spelling. "*" stands for all ordinary ones of the catalog that fit and are not
- * listed by name.
+ * Expands an entry's service list, without duplicates that differ only in case. "*" expands to all non-proxy services
+ * in the catalog that pass the filter and are not listed by name.
  */
 function meant<T extends { readonly Name: string }>(tx: ReadTx, listed: readonly T[], fits: Fits): readonly Meant<T>[] {
   const named = Map.groupBy(listed, ({ Name }) => foldCase(Name))
@@ -141,7 +142,10 @@ function meant<T extends { readonly Name: string }>(tx: ReadTx, listed: readonly
     )
 }
 
-/** The names of the services that are no proxies. The spelling is in a service's certificate, so the oldest instance decides it. */
+/**
+ * Returns the names of all non-proxy services. The name's case appears in the service's certificate, so the oldest
+ * instance determines it.
+ */
 function ordinaryNames(tx: ReadTx): readonly string[] {
   const oldest = new Map<string, NodeService>()
   for (const { service } of tx.services.ofKind('')) {

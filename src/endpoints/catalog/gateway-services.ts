@@ -1,7 +1,7 @@
 /**
- * Questions about ingress and terminating gateways: what is behind them, and who may call it.
+ * Queries about ingress and terminating gateways: their linked services, and the intentions for those services.
  *
- * Servers and agents of Consul ask them of every datacenter, whether it has such gateways or not.
+ * Consul servers and agents send these queries to every datacenter, even to a datacenter without such gateways.
  */
 import {
   type GatewayService,
@@ -28,7 +28,7 @@ function ofGateway(args: ServiceSpecificRequest): void {
   if (args.ServiceName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide gateway name' })
 }
 
-/** The links of an ingress or terminating gateway. */
+/** Lists the services linked to an ingress or terminating gateway. */
 export const gatewayServices = readOperation({
   name: 'Catalog.GatewayServices',
   args: ServiceSpecificRequest,
@@ -43,7 +43,7 @@ export const gatewayServices = readOperation({
   },
 })
 
-/** The instances behind an ingress or terminating gateway. */
+/** Lists the instances of the services linked to an ingress or terminating gateway. */
 export const gatewayServiceDump = readOperation({
   name: 'Internal.GatewayServiceDump',
   args: ServiceSpecificRequest,
@@ -64,7 +64,7 @@ export const gatewayServiceDump = readOperation({
   },
 })
 
-/** The intentions about services behind a terminating gateway. */
+/** Lists the intentions for the services linked to a terminating gateway. */
 export const gatewayIntentions = readOperation({
   name: 'Internal.GatewayIntentions',
   args: IntentionQueryRequest,
@@ -81,7 +81,7 @@ export const gatewayIntentions = readOperation({
   query(tx, { Match }) {
     const behind = exits(linksOf(tx, Match?.Entries?.[0]?.Name ?? ''))
     const found = behind.flatMap((name) => matchIntentions(entrySource(tx), { by: 'destination', name }))
-    // Intentions about "*" apply to each of the services, and are listed once.
+    // A wildcard intention matches every service but is listed only once.
     const keyOf = ({ SourcePeer, SourceName, SourceDatacenter, DestinationName }: Intention) =>
       [SourcePeer, SourceName, SourceDatacenter, DestinationName].join('\0')
     const pairs = new Map(found.map((one) => [keyOf(one), one]))
@@ -94,7 +94,7 @@ export const gatewayIntentions = readOperation({
   },
 })
 
-/** The terminating gateways that a service is behind. */
+/** Lists the terminating gateways that are linked to a service. */
 export const serviceGateways = readOperation({
   name: 'Internal.ServiceGateways',
   args: ServiceSpecificRequest,
@@ -109,7 +109,7 @@ export const serviceGateways = readOperation({
   filter: visibleInstances,
 })
 
-/** The destinations outside the mesh, reached by terminating gateways, that intentions let a service call. */
+/** Lists the external destinations behind terminating gateways that intentions allow a service to call. */
 export const intentionUpstreamsDestination = readOperation({
   name: 'Internal.IntentionUpstreamsDestination',
   args: ServiceSpecificRequest,
@@ -127,7 +127,7 @@ export const intentionUpstreamsDestination = readOperation({
   },
 })
 
-/** The names of services that terminating gateways lead to, each once. */
+/** Returns the distinct names of the services linked to terminating gateways. */
 function exits(links: readonly GatewayService[]): readonly string[] {
   const names = links
     .filter(({ GatewayKind }) => GatewayKind === 'terminating-gateway')

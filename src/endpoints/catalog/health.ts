@@ -1,5 +1,5 @@
 /**
- * Health.*: services with the checks that say whether they can be used, and the checks alone.
+ * Health.*: queries for service instances with their health checks, and for health checks alone.
  */
 import {
   type CheckServiceNode,
@@ -31,7 +31,7 @@ export const serviceNodes = readOperation({
   check: requireService,
   query: (tx, args) => IndexedCheckServiceNodes.of({ Nodes: instancesFor(tx, args) }),
   filter(reply, rights, args) {
-    // A sidecar or gateway shows what is behind it, whatever it is called itself.
+    // A sidecar or gateway reveals the service behind it, so the token must be able to read that service.
     if (!(args.Connect || args.Ingress) || rights.allows.serviceRead(args.ServiceName))
       return visibleInstances(reply, rights)
     return { reply: { ...reply, Nodes: [] }, filtered: true }
@@ -55,7 +55,7 @@ type InstanceQuestion = Pick<
 >
 
 function instancesFor(tx: ReadTx, args: InstanceQuestion): readonly CheckServiceNode[] {
-  // Nothing comes from peers.
+  // Cluster peering is not supported.
   if (args.PeerName !== '') return []
   if (args.Ingress) return instancesBefore(tx, 'ingress-gateway', args.ServiceName)
   const instances = args.Connect ? instancesInMesh(tx, args.ServiceName) : tx.instances(args.ServiceName)
@@ -71,7 +71,7 @@ function healthTest(type: number): (checks: readonly HealthCheck[] | null) => bo
   return () => true
 }
 
-/** The checks of a service's instances, without those of their nodes. */
+/** Lists the checks of a service's instances, excluding node checks. */
 export const serviceChecks = readOperation({
   name: 'Health.ServiceChecks',
   args: ServiceSpecificRequest,
@@ -84,7 +84,7 @@ export const serviceChecks = readOperation({
   select: wantedChecks,
 })
 
-/** All checks of a node and of what runs on it. */
+/** Lists all checks of a node and its services. */
 export const nodeChecks = readOperation({
   name: 'Health.NodeChecks',
   args: NodeSpecificRequest,
@@ -102,7 +102,7 @@ export const nodeChecks = readOperation({
   }),
 })
 
-/** All checks in a state, "any" for all of them; an unknown state has none. */
+/** Lists the checks in a given state. "any" matches all checks, and an unknown state matches none. */
 export const checksInState = readOperation({
   name: 'Health.ChecksInState',
   args: ChecksInStateRequest,
@@ -110,7 +110,7 @@ export const checksInState = readOperation({
   scope: 'datacenter',
   query: (tx, { State }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.inState(State) }),
   filter: visibleChecks,
-  // Whether hidden checks are in this state must not be told.
+  // Do not reveal whether checks hidden by ACLs are in this state.
   reach: (_, rights) => anyReach(rights),
   among: (tx) => void tx.checks.inState('any'),
   select: wantedChecks,

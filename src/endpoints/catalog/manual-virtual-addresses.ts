@@ -1,5 +1,5 @@
 /**
- * Virtual addresses that a service has elsewhere, as the cluster IPs of Kubernetes: clients call it by them too.
+ * Manually assigned virtual IPs, such as Kubernetes cluster IPs, which clients can also use to dial a service.
  */
 import { isIPv4 } from 'node:net'
 import { foldCase } from '#base'
@@ -8,10 +8,10 @@ import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
 
-/** Addresses of one service; it has one in each network that it is called in. */
+/** Maximum manual virtual IPs per service. A service has one for each network that it is called from. */
 const MAX_ADDRESSES = 64
 
-/** An address belongs to one service: whoever had it before loses it. */
+/** Assigns virtual IPs to a service, removing them from any service that had them before. */
 export const assignManualServiceVips = writeOperation({
   name: 'Internal.AssignManualServiceVIPs',
   args: AssignServiceManualVIPsRequest,
@@ -21,10 +21,10 @@ export const assignManualServiceVips = writeOperation({
   async run({ state }, { Service, ManualVIPs }) {
     const given = [...new Set(ManualVIPs)]
     if (given.length > MAX_ADDRESSES) {
-      const text = `Service "${Service}": ${given.length} virtual addresses are given and the limit is ${MAX_ADDRESSES}`
+      const text = `Cannot assign ${given.length} virtual IPs to service "${Service}": the limit is ${MAX_ADDRESSES}`
       throw endpointError('INVALID_REQUEST', { text })
     }
-    // Consul's text names no address.
+    // Consul's error text does not include the address.
     if (!given.every(isIPv4)) throw endpointError('INVALID_REQUEST', { text: '"<nil>" is not a valid IPv4 address' })
     return (await state.write((tx) => assign(tx, Service, given))).value
   },

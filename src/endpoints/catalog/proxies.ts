@@ -1,7 +1,9 @@
 /**
- * Hanse.Proxies: which proxies get their configuration from the servers of a datacenter, and what they do not take of it.
+ * Hanse.Proxies: the proxies that get their configuration from a datacenter's servers, and the xDS updates that they
+ * rejected (NACKs).
  *
- * A proxy follows one server, whichever that is: every server is asked for its own, and one that does not answer is named.
+ * A proxy can be connected to any server, so the request fans out to all servers. The reply lists the servers that did
+ * not respond.
  */
 import { foldCase, messageOf } from '#base'
 import { decode, encode, ProxiesReply, ProxiesRequest, ProxyStatus, type SilentServer } from '#codec'
@@ -12,14 +14,14 @@ import type { Rights } from '../rights.ts'
 import { seesInstance } from '../visible.ts'
 import { serviceBehind } from './service-topology.ts'
 
-/** Envoy repeats what it does not take, which may be long. */
+/** Envoy quotes the rejected configuration in its error, which can be long. */
 const MAX_REASON_CHARACTERS = 2_000
 
 function requireService({ Service }: ProxiesRequest, rights: Rights): void {
   if (Service !== '') rights.need(rights.allows.serviceRead(Service), 'service:read', Service)
 }
 
-/** The proxies that follow the server that is asked. */
+/** Lists the proxies connected to this server. */
 export const listOwn = callOperation({
   name: 'Hanse.OwnProxies',
   args: ProxiesRequest,
@@ -30,7 +32,7 @@ export const listOwn = callOperation({
   run: async (context, args) => ProxiesReply.of({ Proxies: ownProxies(context, args) }),
 })
 
-/** The proxies that follow any server of the datacenter. */
+/** Lists the proxies connected to any server in the datacenter. */
 export const listAll = callOperation({
   name: 'Hanse.Proxies',
   args: ProxiesRequest,
@@ -56,20 +58,20 @@ export const listAll = callOperation({
   },
 })
 
-/** The proxies of one server. */
+/** The proxies connected to one server. */
 interface Answer {
   readonly Node: string
   readonly proxies: readonly ProxyStatus[]
 }
 
-/** What another server says of its own proxies, or why it does not. */
+/** Fetches another server's proxies, or returns the reason for the failure. */
 async function ask(
   servers: ServersPort,
   server: DatacenterServer,
   args: ProxiesRequest,
 ): Promise<Answer | SilentServer> {
   const Node = server.name
-  if (server.status !== 'alive') return { Node, Reason: 'no sign of life' }
+  if (server.status !== 'alive') return { Node, Reason: 'server is not alive' }
   try {
     const reply = await servers.call(server, listOwn.name, encode(ProxiesRequest, args))
     return { Node, proxies: decode(ProxiesReply, reply).Proxies ?? [] }
@@ -83,7 +85,10 @@ function ownProxies({ ports, state, rights }: CallContext, { Service }: ProxiesR
   return state.read((tx) => following.flatMap((proxy) => visible(tx, proxy, Service, rights))).value
 }
 
-/** One that is not registered, as an Envoy that came too early, is shown to operators alone. */
+/**
+ * Returns a proxy's status if the token may see it. An unregistered proxy, such as an Envoy that started too early,
+ * requires `operator:read`.
+ */
 function visible(
   tx: ReadTx,
   { id: ID, node: Node, dataPlane: DataPlane, version: Version, sinceMs, refusals, told }: FollowingProxy,

@@ -1,11 +1,12 @@
 /**
- * Who may bring nodes, services and checks into the catalog, and take them out: the one decision for every way in, which
- * are the catalog's operations, transactions, and what is registered with an agent.
+ * ACL checks for registering and deregistering nodes, services and checks. The catalog operations, transactions and
+ * agent registrations all use them.
  *
- * A record speaks for more than its own name. A proxy is where its destination's callers are sent, so it needs the right
- * to write the destination too. A mesh gateway is told to every datacenter, so `service:write` is enough only for the
- * name that gateways have by custom, which no workload is called; any other name needs `mesh:write`. What takes the place
- * of another record needs the right to write that one as well.
+ * A record can affect more than its own name:
+ * - A proxy receives its destination's traffic, so it also requires write permission on the destination.
+ * - A mesh gateway is advertised to every datacenter. `service:write` is enough only for the conventional gateway name,
+ *   which no workload uses; any other name requires `mesh:write`.
+ * - A record that replaces another also requires write permission on the replaced record.
  */
 import { manageAll } from '#acl'
 import { foldCase } from '#base'
@@ -13,38 +14,38 @@ import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
 import type { ReadTx } from '#state'
 import type { Rights } from '../rights.ts'
 
-/** The service name of mesh gateways where none is configured. */
+/** The default service name of mesh gateways. */
 const GATEWAY_SERVICE = 'mesh-gateway'
-/** The check that says whether a node's agent is alive. */
+/** ID of the check that reports whether a node's agent is alive. */
 export const SERF_HEALTH = 'serfHealth'
-/** Checks that speak of a node, whatever service they say they are of. */
+/** Checks that always belong to the node, whichever service they name. */
 const CHECKS_OF_NODES: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
 
 type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'>
 type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
-/** What an alias check shows the state of, with the outputs of its checks. */
+/** The node or service whose status and check output an alias check mirrors. */
 export interface Followed {
   readonly node: string
-  /** Its name; "": the node itself. */
+  /** The service name, or "" for the node itself. */
   readonly service: string
 }
 
-/** What is on a node now: the records whose place a new one would take. */
+/** The existing records on a node, which a new registration could replace. */
 export interface NodeRecords {
-  /** The node, as it is spelled there. */
+  /** The node name, in its stored spelling. */
   readonly node: string
   services(id: string): readonly ServiceRecord[]
   checks(id: string): readonly CheckRecord[]
 }
 
-/** Services and checks that are to be put on a node, with their IDs filled in. */
+/** The services and checks to register on a node, with their IDs filled in. */
 export interface Registration {
   readonly services: readonly ServiceRecord[]
   readonly checks: readonly (CheckRecord & { readonly follows?: Followed | undefined })[]
   readonly held: NodeRecords
 }
 
-/** What the catalog has of a node. */
+/** Returns a node's existing records in the catalog. */
 export function heldIn(tx: ReadTx, node: string): NodeRecords {
   const known = <T>(record: T | undefined): readonly T[] => (record === undefined ? [] : [record])
   return {
@@ -54,17 +55,20 @@ export function heldIn(tx: ReadTx, node: string): NodeRecords {
   }
 }
 
-/** Refuses callers that may not register a service or get its certificate. @throws HanseError PERMISSION_DENIED */
+/**
+ * Requires `service:write`, which is needed to register a service or get its certificate. @throws HanseError
+ * PERMISSION_DENIED
+ */
 export function requireServiceWrite(rights: Rights, name: string): void {
   rights.need(rights.allows.serviceWrite(name), 'service:write', name)
 }
 
-/** Refuses callers that may not write a node. @throws HanseError PERMISSION_DENIED */
+/** Requires `node:write`. @throws HanseError PERMISSION_DENIED */
 export function requireNodeWrite(rights: Rights, name: string): void {
   rights.need(rights.allows.nodeWrite(name), 'node:write', name)
 }
 
-/** Refuses callers that may not register all of this. @throws HanseError PERMISSION_DENIED */
+/** Requires permission to register all of these services and checks. @throws HanseError PERMISSION_DENIED */
 export function requireRightsToRegister(rights: Rights, registration: Registration): void {
   requireRightsToServices(rights, registration)
   requireRightsToChecks(rights, registration)
@@ -82,8 +86,8 @@ function requireRightsToServices(rights: Rights, { services, held }: Registratio
 }
 
 /**
- * Refuses an alias of something that the caller may not read: the alias would show its state to everybody who may read
- * the alias.
+ * Requires read permission on an alias check's target, because the alias exposes the target's status to anyone who can
+ * read the alias.
  */
 function requireRightsToSee(rights: Rights, { node, service }: Followed): void {
   if (service === '') rights.need(rights.allows.nodeRead(node), 'node:read', node)
@@ -106,8 +110,8 @@ function requireRightsToChecks(rights: Rights, { services, checks, held }: Regis
 }
 
 /**
- * Refuses callers that may not do a whole registration with the catalog. What changes a node needs `node:write` for it, and for
- * the node that has had its ID so far, which would be renamed.
+ * Authorizes a whole catalog registration. Changing a node requires `node:write` on it, and on the node that currently
+ * has its ID and would be renamed.
  *
  * @throws HanseError PERMISSION_DENIED
  */
@@ -131,7 +135,7 @@ export function requireRightsToRegisterNode(rights: Rights, args: RegisterReques
   requireRightsToChecks(rights, registration)
 }
 
-/** Whether a registration says anything new of its node. */
+/** Returns whether a registration would change its node. */
 function changesNode(args: RegisterRequest, known: Node | undefined): boolean {
   if (known === undefined) return true
   if (args.SkipNodeUpdate) return false
@@ -142,10 +146,10 @@ function changesNode(args: RegisterRequest, known: Node | undefined): boolean {
 }
 
 /**
- * Refuses callers that may not take something out of the catalog. To write the node is enough for everything on it, to write a
- * service for the service and its checks. What does not exist has no owner, so it needs the right to write the node.
+ * Authorizes a catalog deregistration. `node:write` covers everything on the node, and `service:write` covers a service
+ * and its checks. A missing entry has no owner, so it requires `node:write`.
  *
- * @param gone - the service or the check that is to go; neither: the node itself
+ * @param gone - the service or check to remove; the node itself if neither is set
  * @throws HanseError PERMISSION_DENIED
  */
 export function requireRightsToDeregister(

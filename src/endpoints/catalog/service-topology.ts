@@ -1,7 +1,8 @@
 /**
- * Internal.ServiceTopology and Internal.IntentionUpstreams: who calls a service, whom it calls, and whom it may call.
+ * Internal.ServiceTopology and Internal.IntentionUpstreams: a service's downstreams and upstreams, and the services
+ * that intentions allow it to call.
  *
- * Who calls whom is what sidecars are registered with, within the datacenter.
+ * The topology is derived from the sidecar registrations in this datacenter.
  */
 import { foldCase } from '#base'
 import {
@@ -21,7 +22,7 @@ import { type ReadContext, readOperation } from '../operation.ts'
 import { keep } from '../rights.ts'
 import { anyReach, requireServiceRead, seesCheckedInstance } from '../visible.ts'
 
-/** How a neighbour is known: from the registration of a sidecar. */
+/** Marks an upstream or downstream as derived from a sidecar registration. */
 const REGISTERED = 'proxy-registration'
 const SIDECAR = 'connect-proxy'
 
@@ -30,7 +31,7 @@ interface Pair {
   readonly destination: string
 }
 
-/** The service that an instance belongs to: of a sidecar the one that it stands for. */
+/** Returns an instance's service name, or the destination service if the instance is a sidecar. */
 export function serviceBehind(service: NodeService | null): string {
   return (service?.Kind === SIDECAR ? service.Proxy.DestinationServiceName : service?.Service) ?? ''
 }
@@ -89,12 +90,12 @@ export const serviceTopology = readOperation({
     })
     return { reply: { ...reply, ServiceTopology: seen, FilteredByACLs: filtered }, filtered }
   },
-  // Which hidden services call this one must not be told.
+  // Do not reveal which services hidden by ACLs call this service.
   reach: (_, rights) => anyReach(rights),
   among: (tx) => void [tx.services.all(), tx.checks.inState('any')],
 })
 
-/** Lists the services of the mesh that intentions, or the lack of them, let a service call. */
+/** Lists the mesh services that intentions or the default policy allow a service to call. */
 export const intentionUpstreams = readOperation({
   name: 'Internal.IntentionUpstreams',
   args: ServiceSpecificRequest,
@@ -114,7 +115,7 @@ export const intentionUpstreams = readOperation({
   },
 })
 
-/** The services of this datacenter that a sidecar has as its upstreams. */
+/** Returns a sidecar's upstream services in this datacenter. */
 function calledBy({ Proxy: { Upstreams } }: NodeService, { datacenter }: ReadContext): readonly string[] {
   return (Upstreams ?? [])
     .filter(({ DestinationType }) => DestinationType === '' || DestinationType === 'service')
@@ -122,7 +123,7 @@ function calledBy({ Proxy: { Upstreams } }: NodeService, { datacenter }: ReadCon
     .map(({ DestinationName }) => DestinationName)
 }
 
-/** All instances of some services and the sidecars that stand for them, each once. */
+/** Returns all instances of the named services and their sidecars, without duplicates. */
 function instancesOf(tx: ReadTx, names: readonly string[]): readonly CheckServiceNode[] | null {
   const found = names.flatMap((name) => {
     const sidecars = tx.instances(name, { connect: true }).filter(({ Service }) => Service?.Kind === SIDECAR)
@@ -148,7 +149,7 @@ function decision(tx: ReadTx, pair: Pair, context: ReadContext): IntentionDecisi
   })
 }
 
-/** Names in order, each once, whatever the case of its letters. */
+/** Sorts names and removes case-insensitive duplicates. */
 function distinct(names: readonly string[]): readonly string[] {
   const byKey = new Map(names.filter((name) => name !== '').map((name) => [foldCase(name), name]))
   return [...byKey.values()].sort()

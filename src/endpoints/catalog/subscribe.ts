@@ -1,10 +1,11 @@
 /**
- * Subscribe: the instances of one service as a stream of events, for the servers of other datacenters and their proxies.
+ * The gRPC Subscribe stream: health events for one service, consumed by the servers of other datacenters and their
+ * proxies.
  *
- * First every instance, then the end of the snapshot, then each change. It is the read of Health.ServiceNodes asked again
- * whenever it changed, and what differs between two answers is told; so rights, routing and waiting are those of every
- * read. Whoever comes back with an index gets a new snapshot: what happened in between is not kept. As soon as the rights of
- * the token change, or it ends, the call is aborted, and the subscriber begins anew with what it may see then.
+ * The stream sends every instance, an end-of-snapshot event, and then each change. It runs Health.ServiceNodes as a
+ * blocking query and diffs consecutive results, so ACLs, routing and blocking work as for any read. No history is
+ * retained: a subscriber that resumes from an index gets a new snapshot. When the token's permissions change or the
+ * token expires, the stream is aborted and the subscriber resubscribes with its new permissions.
  *
  * Source: docs/protocol/rpc.md §12.
  */
@@ -31,14 +32,14 @@ import { serviceNodes } from './health.ts'
 export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
 
 /**
- * How long a wait takes at most. A token that only another datacenter knows may go on waiting so long after it was revoked;
- * it sees nothing that changes after.
+ * Maximum duration of one blocking query. A token that only another datacenter knows can stay blocked this long after
+ * it was revoked, but sees no later changes.
  */
 const RECHECK_NS = 60_000_000_000
-/** Bytes of events in one message; clients take 4 MiB. */
+/** Maximum size of the events in one message. Clients accept 4 MiB. */
 export const MAX_BATCH_BYTES = 1024 * 1024
 
-/** The answer to a gRPC call from a server of another datacenter. @throws GrpcError */
+/** Serves a gRPC Subscribe call from a server in another datacenter. @throws GrpcError */
 export async function* serveSubscription(endpoints: Endpoints, call: GrpcCall): AsyncGenerator<Buffer> {
   if (call.path !== SUBSCRIBE_PATH) throw new GrpcError(GRPC_STATUS.unimplemented, `unknown method ${call.path}`)
   try {
@@ -61,7 +62,7 @@ const STATUS_OF_CODE: ReadonlyMap<string, GrpcStatus> = new Map<
   ['REQUEST_CANCELLED', GRPC_STATUS.cancelled],
 ])
 
-/** Whether access control refuses, here or in the datacenter that was asked. */
+/** Returns whether the error is an ACL denial, from this datacenter or from the target datacenter. */
 function isRefusal(error: unknown): boolean {
   return error instanceof HanseError && error.status === 403
 }
@@ -96,7 +97,7 @@ async function* subscription(
   }
 }
 
-/** The next answer; undefined when the rights of the token may have changed before there was one. */
+/** Blocks for the next result. Returns undefined if the token's permissions may have changed first. */
 async function nextAnswer(
   endpoints: Endpoints,
   args: ServiceSpecificRequest,
@@ -121,7 +122,7 @@ async function nextAnswer(
   }
 }
 
-/** Returns what `ask` gives. @throws GrpcError `aborted` when the rights of the token have changed meanwhile */
+/** Returns the result of `ask`. @throws GrpcError `aborted` if the token's permissions changed in the meantime */
 async function sameRights<T>(
   key: string,
   endpoints: Endpoints,
@@ -129,7 +130,7 @@ async function sameRights<T>(
   ask: () => Promise<T>,
 ): Promise<T> {
   const changed = (cause?: unknown) =>
-    new GrpcError(GRPC_STATUS.aborted, 'Subscription closed: the rights of its token have changed', cause)
+    new GrpcError(GRPC_STATUS.aborted, 'Subscription closed: the permissions of its token have changed', cause)
   try {
     const given = await ask()
     if ((await ownRightsKey(endpoints, args)) === key) return given
@@ -139,40 +140,40 @@ async function sameRights<T>(
   throw changed()
 }
 
-/** Returns a key for the rights of the token; a constant where another datacenter applies them. */
+/** Returns a key that identifies the token's permissions, or a constant if another datacenter enforces them. */
 async function ownRightsKey(endpoints: Endpoints, { Datacenter, Token }: ServiceSpecificRequest): Promise<string> {
   return Datacenter === '' || Datacenter === endpoints.datacenter ? (await endpoints.rightsOf(Token)).key : ''
 }
 
-/** The read that a request stands for. @throws GrpcError */
+/** Converts a subscribe request to Health.ServiceNodes arguments. @throws GrpcError */
 function readArgs(request: SubscribeRequest): ServiceSpecificRequest {
   const { Topic, Token, Datacenter, WildcardSubject } = request
   const refuse = (status: GrpcStatus, text: string) => new GrpcError(status, `Cannot subscribe to ${text}`)
   const topic = TOPIC_NAMES[Topic] ?? 'unknown'
   if (Topic !== TOPIC.serviceHealth && Topic !== TOPIC.serviceHealthConnect) {
     const status = Topic === 0 ? GRPC_STATUS.invalidArgument : GRPC_STATUS.unimplemented
-    throw refuse(status, `topic ${Topic} (${topic}): only ServiceHealth (1) and ServiceHealthConnect (2) are served`)
+    throw refuse(status, `topic ${Topic} (${topic}): only ServiceHealth (1) and ServiceHealthConnect (2) are supported`)
   }
   const { Key, Namespace, Partition, PeerName } = request.NamedSubject ?? request
   if (WildcardSubject || Key === '') {
-    throw refuse(GRPC_STATUS.invalidArgument, `topic ${topic}: it needs the name of one service`)
+    throw refuse(GRPC_STATUS.invalidArgument, `topic ${topic}: a single service name is required`)
   }
   for (const [kind, name] of Object.entries({ namespace: Namespace, partition: Partition })) {
     if (name !== '' && name !== 'default') {
-      throw refuse(GRPC_STATUS.invalidArgument, `${kind} "${name}": there is only "default"`)
+      throw refuse(GRPC_STATUS.invalidArgument, `${kind} "${name}": only "default" is supported`)
     }
   }
   const Connect = Topic === TOPIC.serviceHealthConnect
   return ServiceSpecificRequest.of({ Datacenter, ServiceName: Key, Connect, PeerName, Token })
 }
 
-/** Instances by node and service ID, which tell one from another. */
+/** Indexes instances by node and service ID. */
 function instancesOf({ Nodes }: IndexedCheckServiceNodes): ReadonlyMap<string, CheckServiceNode> {
   const named = (Nodes ?? []).map((each) => [`${each.Node?.Node}/${each.Service?.ID}`, each] as const)
   return new Map(named)
 }
 
-/** Encoded instances, which all subscribers share: instances are never changed in place. */
+/** Memoized encodings, shared by all subscribers. This is safe because instances are immutable. */
 const encodings = new WeakMap<CheckServiceNode, Buffer>()
 
 function bytesOf(instance: CheckServiceNode): Buffer {
@@ -185,7 +186,7 @@ function bytesOf(instance: CheckServiceNode): Buffer {
 
 type Instances = ReadonlyMap<string, CheckServiceNode>
 
-/** What happened between two answers: first those that went, then those that came or changed. */
+/** Diffs two results: deregistrations first, then new and changed instances. */
 function* changes(index: number, before: Instances, after: Instances): Generator<Buffer> {
   for (const [name, instance] of before) {
     if (!after.has(name)) yield eventOf(index, HEALTH_OP.deregister, instance)
@@ -202,8 +203,8 @@ function eventOf(Index: number, Op: number, instance: CheckServiceNode): Buffer 
 }
 
 /**
- * One event as it is, several as a batch. What is too much for one message is told in several, of which only the last has
- * the new index: whoever holds that index holds all of it.
+ * Emits a single event as is and several events as a batch. An oversized batch is split, and only its last message
+ * carries the new index, so a client that has that index has every event.
  */
 function* updates(before: number, index: number, events: Iterable<Buffer>): Generator<Buffer> {
   let batch: Buffer[] = []

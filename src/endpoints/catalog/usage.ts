@@ -1,14 +1,14 @@
 /**
- * Operator.Usage: how many nodes, services and instances a datacenter has.
+ * Operator.Usage: counts the nodes, services and instances of a datacenter.
  */
 import { OperatorUsageRequest, ServiceUsage, Usage } from '#codec'
 import type { ReadTx } from '#state'
 import { callOperation } from '../operation.ts'
 
-/** The kinds of instances that belong to the mesh, all of which are counted, also where there is none. */
+/** The mesh instance kinds. Each is reported even if its count is zero. */
 const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway']
 const NATIVE = 'connect-native'
-/** The servers themselves are a service of the catalog, which nobody pays for. */
+/** The servers' own catalog service, which is not billable. */
 const SERVERS = 'consul'
 
 export const usage = callOperation({
@@ -21,7 +21,7 @@ export const usage = callOperation({
     Usage.of({ Usage: { [datacenter]: state.read(usageOf).value }, Index: state.index, KnownLeader: true }),
 })
 
-/** Counts what a datacenter has. */
+/** Counts a datacenter's nodes, services and instances. */
 export function usageOf(tx: ReadTx): ServiceUsage {
   const instances = tx.services.records()
   const mesh = new Map([NATIVE, ...MESH_KINDS].map((kind) => [kind, 0]))

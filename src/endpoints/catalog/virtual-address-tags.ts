@@ -1,8 +1,8 @@
 /**
- * The tagged addresses `consul-virtual` of instances: the virtual addresses of the services that are called through them.
+ * The `consul-virtual` tagged addresses of an instance: the virtual IPs of the services reached through it.
  *
- * A sidecar and a connect-native instance have one, with their own port; a terminating gateway has one for each service
- * behind it, without a port. Clients whose connections are redirected into the mesh find there what to redirect.
+ * A sidecar or connect-native instance has one, with its own port. A terminating gateway has one per linked service,
+ * without a port. Transparent proxy clients use them to find the addresses to redirect.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { NodeService } from '#codec'
@@ -11,10 +11,10 @@ import { serviceBehind } from './service-topology.ts'
 
 const TAG = 'consul-virtual'
 
-/** Whether a service of the mesh is called through this instance. */
+/** Returns whether the instance accepts mesh traffic for a service: it is a sidecar or connect-native. */
 export const isCalledInMesh = ({ Kind, Connect }: NodeService): boolean => Kind === 'connect-proxy' || Connect.Native
 
-/** The instance with the virtual addresses that it is to show now; itself where it shows them. */
+/** Returns the instance with up-to-date virtual IP tags, or the same object if they are already current. */
 export function withVirtualAddresses(tx: ReadTx, service: NodeService): NodeService {
   const shown = virtualTags(tx, service)
   if (shown === undefined) return service
@@ -22,7 +22,7 @@ export function withVirtualAddresses(tx: ReadTx, service: NodeService): NodeServ
   return isDeepStrictEqual(TaggedAddresses, service.TaggedAddresses) ? service : { ...service, TaggedAddresses }
 }
 
-/** The instance as whoever registered it knows it. */
+/** Returns the instance as it was registered, without virtual IP tags. */
 export function withoutVirtualAddresses(service: NodeService): NodeService {
   return { ...service, TaggedAddresses: tagged(registeredTags(service)) }
 }
@@ -35,7 +35,7 @@ function registeredTags({ TaggedAddresses }: NodeService): readonly Tag[] {
   return Object.entries(TaggedAddresses ?? {}).filter(([name]) => name.split(':')[0] !== TAG)
 }
 
-/** @returns undefined for an instance that no service of the mesh is called through */
+/** @returns undefined if no mesh service is reached through the instance */
 function virtualTags(tx: ReadTx, service: NodeService): readonly Tag[] | undefined {
   const tag = (name: string, of: string, Port: number): readonly Tag[] => {
     const Address = tx.virtualAddresses.get(of)?.Address

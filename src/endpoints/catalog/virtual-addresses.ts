@@ -1,10 +1,10 @@
 /**
- * Virtual addresses: one for each service of the mesh, and for each of its named ports, from 240.0.0.1 on. Clients whose connections are redirected into the mesh
- * call a service by it.
+ * Virtual IP allocation. Each mesh service, and each of its named ports, gets an address from 240.0.0.1 upwards, which
+ * transparent proxy clients dial.
  *
- * A service gets one with its first sidecar; the leader gives out those for config entries and for the services of other
- * datacenters, and takes back what nothing is registered or configured for any more. Each datacenter has its own for all of them:
- * an address that another one gave out means another service here.
+ * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries
+ * and for services in other datacenters, and releases those that are no longer registered or configured. Each
+ * datacenter allocates independently, so the same address means different services in different datacenters.
  */
 import { type Clock, foldCase, type Logger, messageOf, type Timer } from '#base'
 import { type NodeService, ServiceSpecificRequest, string, VirtualAddress } from '#codec'
@@ -18,12 +18,12 @@ import { isCalledInMesh, withVirtualAddresses } from './virtual-address-tags.ts'
 
 const FIRST = 0xf000_0001
 const LAST = 0xffff_fffd
-/** Addresses that one transaction gives out or takes back, and instances that it shows them on. */
+/** Maximum allocations, releases and instance updates per transaction. */
 const PER_COMMIT = 64
-/** Changes of the catalog that come together are looked at together. */
+/** Debounce delay, so that a burst of catalog changes is reconciled once. */
 const SETTLE_MS = 1_000
 const RETRY_MS = 5_000
-/** Kinds of entries that are about one service each. */
+/** Config entry kinds that are named after a single service. */
 const ABOUT_SERVICES = [
   'service-defaults',
   'service-intentions',
@@ -32,7 +32,7 @@ const ABOUT_SERVICES = [
   'service-splitter',
 ] as const
 
-/** The virtual address of a service, or of an upstream's ID; empty for one that has none. */
+/** Returns the virtual IP of a service or upstream ID, or an empty string if it has none. */
 export const virtualIpForService = callOperation({
   name: 'Catalog.VirtualIPForService',
   args: ServiceSpecificRequest,
@@ -45,11 +45,11 @@ export const virtualIpForService = callOperation({
 })
 
 interface Due {
-  /** Names that are to get an address. */
+  /** Names that need a virtual IP. */
   readonly missing: readonly string[]
-  /** Names whose address is free again. */
+  /** Names whose virtual IP can be released. */
   readonly unused: readonly string[]
-  /** Instances that do not show the addresses that they are to show. */
+  /** Instances whose virtual IP tags are out of date. */
   readonly untold: readonly ServiceInstance[]
 }
 
@@ -59,7 +59,7 @@ function dueIn(tx: ReadTx, datacenter: string): Due {
   const unused = held.filter((name) => !wanted.has(foldCase(name)) && tx.services.named(name).length === 0)
   for (const name of held) wanted.delete(foldCase(name))
   const isUntold = (service: NodeService) => withVirtualAddresses(tx, service) !== service
-  // Mostly there are none: their nodes are looked up only where there are.
+  // Usually no instance is out of date, so nodes are looked up only when needed.
   const untold = tx.services.ofMesh().some(isUntold) ? tx.services.all().filter(({ service }) => isUntold(service)) : []
   return { missing: [...wanted.values()], unused, untold }
 }
@@ -76,15 +76,15 @@ function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
   return [...servicesInMesh(tx), ...configured.filter((name) => name !== '' && name !== '*'), ...elsewhere]
 }
 
-/** What is called through an instance: a service, and its named ports. */
+/** Returns the names reached through an instance: its service and the service's named ports. */
 function namesOf(service: NodeService): readonly string[] {
   const name = serviceBehind(service)
   return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => calledName(name, Name))]
 }
 
 /**
- * What is called in this datacenter's mesh: services with sidecars, with their named ports, native ones, and those behind terminating
- * gateways.
+ * Returns the names reachable in this datacenter's mesh: services with sidecars and their named ports, connect-native
+ * services, and services behind terminating gateways.
  */
 export function servicesInMesh(tx: ReadTx): readonly string[] {
   const called = tx.services.ofMesh().filter(isCalledInMesh).flatMap(namesOf)
@@ -92,22 +92,22 @@ export function servicesInMesh(tx: ReadTx): readonly string[] {
   return [...called, ...linked.map(({ Service }) => Service.Name)].filter((name) => name !== '')
 }
 
-/** Gives out and takes back what is due, up to a limit. @returns whether anything was */
+/** Allocates and releases one batch of virtual IPs. @returns whether there was anything to do */
 export async function assignVirtualAddresses(state: State): Promise<boolean> {
   return (await assignDue(state)) === undefined
 }
 
-/** @returns the watch of a reading in which nothing was due */
+/** @returns the read's watch if there was nothing to do */
 async function assignDue(state: State): Promise<Watch | undefined> {
   const look = () => state.read((tx) => dueIn(tx, state.datacenter))
   const seen = look()
-  // An address may only seem unused: the lists that say so are no conditions of the commit.
+  // An address may only appear unused, because the commit does not validate the lists that were read.
   if (seen.value.unused.length > 0) await state.consistent()
   const { value: due, watch } = seen.watch.fired ? look() : seen
   if (!isDue(due)) return watch
   await state.write((tx) => {
     for (const name of due.unused.slice(0, PER_COMMIT)) tx.deleteVirtualAddress(name)
-    // A registration may have given one its address since.
+    // A registration may have allocated the address in the meantime.
     const missing = due.missing.slice(0, PER_COMMIT).filter((name) => tx.virtualAddresses.get(name) === undefined)
     giveOut(tx, missing)
     for (const { node, service } of due.untold.slice(0, PER_COMMIT)) {
@@ -118,7 +118,7 @@ async function assignDue(state: State): Promise<Watch | undefined> {
   return undefined
 }
 
-/** An instance as the catalog is to have it: the service that is called through it has an address from now on. */
+/** Allocates any virtual IPs that an instance's service lacks, and returns the instance with its virtual IP tags. */
 export function addressedInstance(tx: WriteTx, service: NodeService): NodeService {
   const names = isCalledInMesh(service) ? namesOf(service) : []
   const missing = names.filter((name) => tx.virtualAddresses.get(name) === undefined)
@@ -142,7 +142,10 @@ function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined>
   return undefined
 }
 
-/** The leader's duty: keeps addresses true to the catalog and the config entries. @returns what stops it */
+/**
+ * Leader task that reconciles virtual IPs with the catalog and the config entries. @returns a function that stops the
+ * task
+ */
 export function keepVirtualAddresses(
   state: State,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
@@ -161,7 +164,7 @@ export function keepVirtualAddresses(
       else if (watch) cancel = watch.onFire(() => later(SETTLE_MS))
       if (isStopped) cancel()
     } catch (error) {
-      log.warn('virtual addresses could not be given out, trying again', { error: messageOf(error) })
+      log.warn('failed to allocate virtual IPs, retrying', { error: messageOf(error) })
       later(RETRY_MS)
     }
   }

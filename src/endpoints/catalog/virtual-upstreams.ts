@@ -1,6 +1,6 @@
 /**
- * Which services a transparent proxy may call without having named them, and by which addresses: all that have a virtual address
- * here, as far as intentions, or the lack of them, allow it.
+ * The implicit upstreams of a transparent proxy: every service with a virtual IP in this datacenter that intentions or
+ * the default policy allow it to call.
  */
 import { foldCase } from '#base'
 import { IndexedVirtualUpstreams, ServiceSpecificRequest, VirtualUpstream } from '#codec'
@@ -11,10 +11,13 @@ import { readOperation } from '../operation.ts'
 import { keep } from '../rights.ts'
 import { requireServiceRead } from '../visible.ts'
 
-/** How services of other datacenters are reached where nobody has said it: servers reach each other that way too. */
+/** Default mesh gateway mode for implicit upstreams in other datacenters. Servers reach each other the same way. */
 export const VIRTUAL_GATEWAY_MODE = 'local'
 
-/** Of the service that calls. It reads no instance, so that it changes only when services come and go, or their settings. */
+/**
+ * Lists the implicit upstreams of a calling service. It reads no instances, so the result changes only when services
+ * are added, removed or reconfigured.
+ */
 export const virtualUpstreams = readOperation({
   name: 'Hanse.VirtualUpstreams',
   args: ServiceSpecificRequest,
@@ -29,7 +32,7 @@ export const virtualUpstreams = readOperation({
       const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
       if (isItself || !isCallable(Service)) return []
       const said = settings(Service)
-      // What is outside of the mesh has no named ports.
+      // External destinations have no named ports.
       if (Port !== '' && said.Destination !== null) return []
       return [VirtualUpstream.of({ Service, Port, Datacenter, Address, Manual, CreateIndex, ...said })]
     })
@@ -41,7 +44,7 @@ export const virtualUpstreams = readOperation({
   },
 })
 
-/** Returns what config entries say of a service to those that call it. */
+/** Returns a lookup of the config entry settings that apply to a service's callers. */
 function settingsIn(
   tx: ReadTx,
 ): (

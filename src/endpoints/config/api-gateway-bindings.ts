@@ -1,6 +1,6 @@
 /**
- * Keeps `bound-api-gateway` entries true to every change of what they are made of, in the same transaction. Secondaries have them
- * by replication, as the gateways of Consul datacenters expect.
+ * Recomputes `bound-api-gateway` entries in the same transaction as any change to their inputs. Secondaries receive
+ * them by replication, as the gateways of Consul datacenters expect.
  */
 import type { ConfigEntryKind } from '#codec'
 import { BINDING_KINDS, bindApiGateway, storedEntry } from '#mesh'
@@ -8,7 +8,7 @@ import type { WriteTx } from '#state'
 import { entrySourceForWrites } from './entry-source.ts'
 
 /**
- * Binds the routes and certificates of all API gateways anew, where a change may matter to them.
+ * Rebinds the routes and certificates of all API gateways if the changed kind can affect them.
  *
  * @param changed - the kind of the entry that was just written or deleted
  */

@@ -1,9 +1,9 @@
 /**
- * Intentions about callers of one datacenter, in a federation where not every server knows such.
+ * Guards intentions with a source datacenter in a federation where some servers do not support them.
  *
- * Consul and earlier releases are told that these callers are denied, in all datacenters (`withoutDatacenters` in codec/): that
- * is safe, but not what was said. So such an intention is refused while there are such servers; one that was written before they
- * joined stays, and can be changed and deleted.
+ * Consul and earlier Hanse releases receive such a source as denied in all datacenters (`withoutDatacenters` in
+ * codec/). That is safe but not what the operator specified, so new intentions of this kind are rejected while such
+ * servers exist. An intention written before those servers joined remains, and can be changed or deleted.
  */
 import { foldCase } from '#base'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
@@ -12,17 +12,17 @@ import { endpointError } from '../errors.ts'
 import type { CallerDatacenters, FederatedServer, Ports } from '../ports.ts'
 
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
-  `"${node}" of "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
+  `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
 
 function refuse(callers: string, { unaware, unheard }: CallerDatacenters): void {
-  const silent = unheard.map((datacenter) => `those of "${datacenter}" (not heard of yet)`)
+  const silent = unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`)
   const servers = [...unaware.map(describe), ...silent]
   if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
 }
 
-const inWords = (name: string, datacenter: string): string => `"${name}" of datacenter "${datacenter}"`
+const inWords = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
 
-/** The callers that an entry names with their datacenter. */
+/** Returns the entry's sources that specify a datacenter. */
 function callersIn(entry: ServiceIntentions | undefined): ReadonlyMap<string, string> {
   const sources = (entry?.Sources ?? []).filter((source) => source !== null)
   const named = sources.filter(({ Datacenter }) => Datacenter !== '')
@@ -32,10 +32,10 @@ function callersIn(entry: ServiceIntentions | undefined): ReadonlyMap<string, st
 }
 
 /**
- * Checks the write of an entry, in the primary.
+ * Validates a config entry write in the primary.
  *
- * @throws HanseError CALLER_DATACENTER_UNKNOWN where it names callers with a datacenter, has not done so before, and a server of the
- *   federation does not know what that means
+ * @throws HanseError CALLER_DATACENTER_UNKNOWN if the entry adds a source with a datacenter and a server in the
+ *   federation does not support that
  */
 export function requireEnforceable(
   { callerDatacenters }: Ports,
@@ -50,7 +50,10 @@ export function requireEnforceable(
   refuse(added[1], callerDatacenters(tx.federationStates.all().map(({ Datacenter }) => Datacenter)))
 }
 
-/** Refuses to send a change to a primary that would misread it. @throws HanseError CALLER_DATACENTER_UNKNOWN */
+/**
+ * Refuses to forward a change to a primary that would misinterpret its source datacenter. @throws HanseError
+ * CALLER_DATACENTER_UNKNOWN
+ */
 export function requireReadable(
   { callerDatacenters }: Ports,
   primary: string,

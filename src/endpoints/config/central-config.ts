@@ -1,6 +1,6 @@
 /**
- * `merge-central-config`, and what an agent shows of its own proxies: a proxy's registration with what config entries say about it filled in, as the proxy itself
- * will run. What was registered stands above what is said centrally.
+ * Merges config entries into a proxy's registration to give its effective configuration, for `merge-central-config` and
+ * for an agent's view of its own proxies. Values in the registration take precedence.
  */
 import { type ConnectProxyConfig, MeshGatewayMode, type NodeService, PeeredServiceName } from '#codec'
 import { resolveServiceConfig } from '#mesh'
@@ -19,7 +19,7 @@ const PROXY_KINDS: ReadonlySet<string> = new Set([
 ])
 const ANY_UPSTREAM = '*'
 
-/** The service as it is, unless it is a proxy. */
+/** Merges the central config into a proxy. Other services are returned unchanged. */
 export function withCentralConfig(tx: ReadTx, service: NodeService): NodeService {
   if (!PROXY_KINDS.has(service.Kind)) return service
   const { Proxy: proxy } = service
@@ -57,7 +57,7 @@ function merged(own: ConnectProxyConfig, central: Central): ConnectProxyConfig {
   }
 }
 
-/** Fills in what config entries say about this upstream and its registration does not. */
+/** Fills in the upstream settings that config entries specify and the registration does not. */
 function withUpstreamConfig(upstream: Upstream, central: Central): Upstream {
   const said = central.UpstreamConfigs?.find(
     ({ Upstream: { ServiceName, Peer } }) =>

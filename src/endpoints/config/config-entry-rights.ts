@@ -1,5 +1,5 @@
 /**
- * Who may read and write config entries, as their kinds say it.
+ * ACL checks for reading and writing config entries, by entry kind.
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
 import { type EntryRight, entryKind } from '#mesh'
@@ -16,20 +16,20 @@ const WRITE: Readonly<Record<EntryRight, (name: string, { allows }: SharedRights
   mesh: (_, { allows }) => allows.meshWrite(),
 }
 
-/** Returns whether the caller may read an entry; lists leave out those that it may not. */
+/** Returns whether the token may read an entry. List results omit the entries that it may not read. */
 export function maySee(kind: ConfigEntryKind, name: string, rights: SharedRights): boolean {
   const { read } = entryKind(kind)
   return read === 'anyone' || READ[read](name, rights)
 }
 
-/** Refuses callers that may not read an entry. @throws HanseError PERMISSION_DENIED */
+/** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
 export function requireRead(kind: ConfigEntryKind, name: string, rights: Rights): void {
   const { read } = entryKind(kind)
   if (read !== 'anyone') rights.need(READ[read](name, rights), `${read}:read`, read === 'mesh' ? '' : name)
 }
 
 /**
- * Refuses callers that may not write an entry, or may not read the services that it leads to. @throws HanseError
+ * Requires write permission on an entry and read permission on the services that it routes to. @throws HanseError
  * PERMISSION_DENIED
  */
 export function requireWrite(entry: ConfigEntry, rights: Rights): void {

@@ -1,6 +1,6 @@
 /**
- * Config entries that a datacenter begins with, as the configuration of its servers has them: each is written unless it
- * exists. What was written later by anybody stays.
+ * Bootstraps config entries from the server configuration. An entry is written only if it does not exist, so later
+ * changes are preserved.
  */
 import { type Logger, messageOf } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
@@ -10,9 +10,9 @@ import { bindApiGateways } from './api-gateway-bindings.ts'
 import { entrySourceForWrites } from './entry-source.ts'
 
 /**
- * Writes the entries that are missing. One that conflicts with entries of the store is logged, and does not hold up the rest.
+ * Writes the missing entries. An entry that conflicts with stored entries is logged and skipped.
  *
- * @throws HanseError STORE_* when the store cannot be written
+ * @throws HanseError STORE_* if the store cannot be written
  */
 export async function seedConfigEntries(
   state: State,
@@ -30,6 +30,6 @@ export async function seedConfigEntries(
       }
       return undefined
     })
-    if (refused !== undefined) log.error('a configured config entry was refused', { kind, name, error: refused })
+    if (refused !== undefined) log.error('rejected a bootstrap config entry', { kind, name, error: refused })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * ConfigEntry.*: what the mesh is told, by kind and name. Written in the primary only; every secondary has a copy, so
- * reads are answered from the tables here also while the primary is away.
+ * ConfigEntry.*: operations on config entries, by kind and name. They are written only in the primary datacenter and
+ * replicated to every secondary, so reads work while the primary is unreachable.
  *
  * Source: docs/protocol/rpc.md §4, §10, §11.
  */
@@ -35,7 +35,7 @@ import { checkSubsets } from './subset-checks.ts'
 
 const request = encodedAs(ConfigEntryRequest, { Kind: true, Op: true, Datacenter: true, Entry: true, Token: true })
 
-/** The kinds for callers that do not say which ones they know. */
+/** The kinds returned to clients that do not list the kinds they support. */
 const LEGACY_KINDS: readonly ConfigEntryKind[] = [
   'service-defaults',
   'proxy-defaults',
@@ -49,7 +49,7 @@ const LEGACY_KINDS: readonly ConfigEntryKind[] = [
 const UPSERTS: ReadonlySet<string> = new Set(['', 'upsert', 'upsert-with-status'])
 const CONDITIONAL_UPSERTS: ReadonlySet<string> = new Set(['cas', 'upsert-cas'])
 
-/** @throws HanseError ENTRY_KIND for a kind that is not known here */
+/** @throws HanseError ENTRY_KIND for an unknown kind */
 function entryOf({ Kind, Entry }: ConfigEntryRequest): ConfigEntry {
   if (Entry === null) throw meshError('ENTRY_KIND', { kind: Kind })
   return Entry
@@ -61,7 +61,7 @@ function kindOf(kind: string): ConfigEntryKind {
   return kind
 }
 
-/** Writes an entry, or with a `cas` operation only if it has `ModifyIndex` still. False: the condition did not hold. */
+/** Writes an entry. A `cas` operation writes only if `ModifyIndex` still matches, and returns false otherwise. */
 export const apply = writeOperation({
   name: 'ConfigEntry.Apply',
   args: request,
@@ -105,7 +105,7 @@ async function remove({ state, datacenter }: CallContext, entry: ConfigEntry, co
   const { value } = await state.write((tx) => {
     const old = tx.configEntries.get(entry.Kind, name)
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
-    // What is not there is deleted already.
+    // Deleting a missing entry succeeds.
     if (old === undefined) return true
     checkDelete(entrySourceForWrites(tx), entry.Kind, name, datacenter)
     const deleted = tx.deleteConfigEntry(entry.Kind, name)
@@ -115,7 +115,7 @@ async function remove({ state, datacenter }: CallContext, entry: ConfigEntry, co
   return value
 }
 
-/** Deletes an entry, with `delete-cas` only if it has `ModifyIndex` still. */
+/** Deletes an entry. `delete-cas` deletes only if `ModifyIndex` still matches. */
 export const destroy = writeOperation({
   name: 'ConfigEntry.Delete',
   args: request,
@@ -156,7 +156,10 @@ export const list = readOperation({
   select: (reply, { Filter }) => ({ ...reply, Entries: narrowed(reply.Entries ?? [], Filter) }),
 })
 
-/** Entries of the kinds that the caller knows: one that it does not know would spoil the whole answer for it. */
+/**
+ * Lists the entries of the kinds that the client supports. A single unknown kind would make the whole response
+ * undecodable for it.
+ */
 export const listAll = readOperation({
   name: 'ConfigEntry.ListAll',
   args: ConfigEntryListAllRequest,
@@ -181,7 +184,7 @@ function narrowed(entries: readonly ConfigEntry[], filter: string): readonly Con
   return entries.filter((entry) => holds({ ...entry, Name: configEntryName(entry) }))
 }
 
-/** The defaults that hold for one service and its upstreams, merged. */
+/** Returns the merged defaults for a service and its upstreams. */
 export const resolveServiceConfig = readOperation({
   name: 'ConfigEntry.ResolveServiceConfig',
   args: ServiceConfigRequest,

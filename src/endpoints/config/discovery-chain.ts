@@ -1,6 +1,6 @@
 /**
- * DiscoveryChain.Get: what stands behind a service's name for who calls it in a datacenter: routes, splits, redirects,
- * failover, down to targets. Compiled from the entries here, for the datacenter that is asked for.
+ * DiscoveryChain.Get: compiles a service's routes, splits, redirects and failover into targets. It uses the local
+ * config entries, evaluated for the requested datacenter.
  */
 import { DiscoveryChainRequest, DiscoveryChainResponse } from '#codec'
 import { compileChain } from '#mesh'
@@ -34,7 +34,10 @@ export const get = readOperation({
   },
 })
 
-/** The name of the mesh in certificates and server names; empty until the federation's authority is known here. */
+/**
+ * Returns the trust domain used in certificates and SNI names, or an empty string until the federation's CA is known
+ * locally.
+ */
 function trustDomainOf(tx: ReadTx): string {
   const cluster = tx.caRoots()?.ClusterID ?? ''
   return cluster === '' ? '' : `${cluster}.consul`

@@ -1,12 +1,12 @@
 /**
- * The tables, as the mesh's rules read config entries.
+ * Adapts state transactions to `EntrySource`, through which the mesh logic reads config entries.
  */
 import { foldCase } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
 import type { EntrySource } from '#mesh'
 import type { ReadTx } from '#state'
 
-/** Returns the config entries for a read, which watches each entry that it asks for by itself. */
+/** Returns an entry source for reads, which watches each requested entry individually. */
 export function entrySource(tx: ReadTx): EntrySource {
   return {
     get: (kind, name) => tx.configEntries.get(kind, name),
@@ -15,8 +15,9 @@ export function entrySource(tx: ReadTx): EntrySource {
 }
 
 /**
- * For writes: by kind, because a check may look at any number of entries, and a transaction can only rely on some.
- * Writers of entries come one after another, so what was looked at holds until the commit.
+ * Returns an entry source for writes. It reads whole kinds, because validation may touch any number of entries and a
+ * transaction can have only a limited number of preconditions. Config entry writes are serialized, so the entries stay
+ * valid until the commit.
  */
 export function entrySourceForWrites(tx: ReadTx): EntrySource {
   const byKind = new Map<ConfigEntryKind, ReadonlyMap<string, ConfigEntry>>()

@@ -1,6 +1,6 @@
 /**
- * Intention.*: who may call whom, one source and one destination at a time. A view of service-intentions entries, which
- * are what is stored and replicated; written in the primary only.
+ * Intention.*: operations on single source-destination intentions. They are a view of the service-intentions config
+ * entries, which are stored and replicated, and are written only in the primary.
  *
  * Source: docs/protocol/rpc.md §10.
  */
@@ -45,7 +45,7 @@ import { filtered } from '../selection.ts'
 import { requireEnforceable, requireReadable } from './caller-datacenters.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 
-/** How the primary says where intentions are kept: in config entries, so that there are none of the old kind to copy. */
+/** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
 const DATA_ORIGIN = 'config'
 
 const invalid = (text: string): Error => endpointError('INVALID_REQUEST', { text })
@@ -56,15 +56,15 @@ function intentionOf({ Intention: given }: IntentionRequest): Intention {
   return given
 }
 
-/** The new entry of one destination; null where the change removes it. */
+/** The new config entry for one destination. `entry` is null if the change deletes it. */
 interface EntryChange {
   readonly destination: string
   readonly entry: ServiceIntentions | null
-  /** What the caller is told: the ID of an intention that has one. */
+  /** The ID to return to the client, if the intention has one. */
   readonly id: string
 }
 
-/** Changes one intention. `Op`: upsert and delete by names; create, update and delete by ID, as old clients do. */
+/** Changes one intention. `Op` is upsert or delete by name, or create, update or delete by ID for legacy clients. */
 export const apply = writeOperation({
   name: 'Intention.Apply',
   args: IntentionRequest,
@@ -77,7 +77,7 @@ export const apply = writeOperation({
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
     const { value } = await state.write((tx) => {
       const entries = entrySourceForWrites(tx)
-      // An ID can stand for an intention that this server did not know of when the call came.
+      // Authorize again: the ID may refer to an intention that this server had not seen when the request arrived.
       requireWrite(rights, args, entries)
       if (args.CAS) refuseChanged(entries, given)
       const change = changeOf(entries, args.Op, given, issue)
@@ -101,7 +101,10 @@ function refuseChanged(entries: EntrySource, given: Intention): void {
   refuseOvertaken(`intention "${SourceName}" to "${DestinationName}"`, stored, ModifyIndex)
 }
 
-/** A change is about the destination that it names, and the one that the intention has. @throws HanseError PERMISSION_REFUSED */
+/**
+ * Requires write permission on both the requested destination and the intention's current destination. @throws
+ * HanseError PERMISSION_REFUSED
+ */
 function requireWrite({ allows }: Rights, args: IntentionRequest, entries: EntrySource): void {
   const { ID, DestinationName } = intentionOf(args)
   const held = ID === '' ? undefined : intentionById(entries, ID)?.DestinationName
@@ -138,7 +141,10 @@ function changeOf(
   }
 }
 
-/** Writes the changed entry like any other config entry, with the same checks. @returns it as it is stored, if there is one left */
+/**
+ * Writes the changed entry with the same validation as any config entry. @returns the stored entry, unless it was
+ * deleted
+ */
 function commit(
   tx: WriteTx,
   entries: EntrySource,
@@ -174,7 +180,7 @@ export const get = readOperation({
   },
   query(tx, { IntentionID, Exact }) {
     const entries = entrySource(tx)
-    // As for the rights, an ID counts before names.
+    // As in the ACL check, the ID takes precedence over the names.
     const found =
       IntentionID === '' && Exact
         ? exactIntention(entries, sourceOf(Exact), Exact.DestinationName)
@@ -196,14 +202,15 @@ const isVisible =
     intention !== null &&
     (allows.intentionRead(intention.DestinationName) || allows.intentionRead(intention.SourceName))
 
-/** Lists all intentions, the most precise first. */
+/** Lists all intentions, highest precedence first. */
 export const list = readOperation({
   name: 'Intention.List',
   args: IntentionListRequest,
   reply: IndexedIntentions,
   scope: 'datacenter',
   query(tx, { Legacy }) {
-    // `Legacy` asks for intentions of the old kind, to copy them; here all are part of config entries, and copied with them.
+    // `Legacy` requests legacy intentions for replication. There are none, because all intentions replicate as config
+    // entries.
     const Intentions = Legacy ? [] : listIntentions(entrySource(tx))
     return IndexedIntentions.of({ Intentions, DataOrigin: DATA_ORIGIN })
   },
@@ -214,7 +221,7 @@ export const list = readOperation({
   select: (reply, { Filter }) => ({ ...reply, Intentions: filtered(reply.Intentions ?? [], Filter, intentionFields) }),
 })
 
-/** Lists, for each name that is asked for, the intentions that apply to it, in the order in which they decide. */
+/** Lists the intentions that match each requested name, in evaluation order. */
 export const match = readOperation({
   name: 'Intention.Match',
   args: IntentionQueryRequest,
@@ -239,7 +246,7 @@ export const match = readOperation({
 
 const orNull = <T>(items: readonly T[]): readonly T[] | null => (items.length === 0 ? null : items)
 
-/** Whether a source may open connections to a destination. */
+/** Checks whether a source may open connections to a destination. */
 export const check = callOperation({
   name: 'Intention.Check',
   args: IntentionQueryRequest,

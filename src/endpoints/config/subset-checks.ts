@@ -1,5 +1,6 @@
 /**
- * The checks of a resolver's subsets that need the catalog. Subsets that are stored already, unchanged, are not checked.
+ * Validation of service-resolver subsets that needs the catalog. Subsets that are already stored and unchanged are
+ * skipped.
  */
 import { HanseError } from '#base'
 import { type ConfigEntry, compileFilter } from '#codec'
@@ -8,7 +9,7 @@ import type { ReadTx } from '#state'
 import { instancesInMesh } from '../catalog/gateway-links.ts'
 import { checkServiceNodeFields } from '../filter-fields.ts'
 
-/** @throws HanseError ENTRY_INVALID for a filter that cannot be evaluated, or a subset with the server name of a service */
+/** @throws HanseError ENTRY_INVALID for an invalid filter, or a subset whose SNI name collides with a service's */
 export function checkSubsets(tx: ReadTx, before: ConfigEntry | undefined, entry: ConfigEntry): void {
   if (entry.Kind !== 'service-resolver') return
   const known = new Map(Object.entries((before?.Kind === entry.Kind ? before.Subsets : null) ?? {}))

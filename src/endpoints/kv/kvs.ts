@@ -1,5 +1,5 @@
 /**
- * KVS.*: the key/value store, single keys and all below a prefix, and locks of keys by sessions.
+ * KVS.*: key/value store operations on single keys and prefixes, and key locks held by sessions.
  */
 import { messageOf } from '#base'
 import { bool, type DirEntry, IndexedDirEntries, IndexedKeyList, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
@@ -9,14 +9,17 @@ import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 import { type Facts, keep, type Rights } from '../rights.ts'
 
-/** The largest value that is taken, in bytes, unless `limits.kv_max_value_size` says otherwise. */
+/** Default of `limits.kv_max_value_size`, in bytes. */
 export const DEFAULT_MAX_VALUE_BYTES = 512 * 1024
-/** The most that the limit can be raised to: the store has to take a value with its key and all that is noted of both. */
+/** Upper bound of that limit: a value, its key and their metadata must fit in one store transaction. */
 export const MOST_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STORE_KEY_BYTES
-/** The longest key that is taken, in bytes; in the store the table's name stands before it. */
+/** Maximum key length in bytes. It leaves room for the table name, which prefixes the key in the store. */
 const MAX_KEY_BYTES = MAX_STORE_KEY_BYTES - 64
 
-/** What each `Op` does; the reply is true where a condition was met, and means nothing for plain writes. */
+/**
+ * The handler for each `Op`. It returns whether the condition was met; the result is meaningless for unconditional
+ * writes.
+ */
 const OPERATIONS: Readonly<Record<string, (tx: WriteTx, entry: DirEntry) => boolean>> = {
   set: (tx, entry) => {
     put(tx, entry)
@@ -46,25 +49,25 @@ const OPERATIONS: Readonly<Record<string, (tx: WriteTx, entry: DirEntry) => bool
   unlock: (tx, entry) => tx.unlockKv(withValue(entry)),
 }
 
-/** `Session` and `LockIndex` belong to locks and are never taken from a caller. */
+/** Only lock operations change `Session` and `LockIndex`, so the client's values are ignored. */
 function put(tx: WriteTx, entry: DirEntry): void {
   const known = tx.kv.get(entry.Key)
   tx.putKv({ ...withValue(entry), Session: known?.Session ?? '', LockIndex: known?.LockIndex ?? 0 })
 }
 
-/** An empty value is null. */
+/** Normalizes an empty value to null. */
 function withValue(entry: DirEntry): DirEntry {
   return entry.Value === null || entry.Value.length > 0 ? entry : { ...entry, Value: null }
 }
 
-/** Writes or deletes one key, or all below a prefix. */
+/** Writes or deletes a key, or deletes all keys under a prefix. */
 export const apply = writeOperation({
   name: 'KVS.Apply',
   args: KVSRequest,
   reply: bool,
   scope: 'datacenter',
   authorize({ Op, DirEnt: { Key } }, rights) {
-    // To delete a prefix needs the right to write every key below it.
+    // Deleting a prefix requires write permission on every key under it.
     if (Op === 'delete-tree') rights.need(rights.allows.keyWritePrefix(Key), 'key:write', Key)
     else rights.need(rights.allows.keyWrite(Key), 'key:write', Key)
   },
@@ -82,8 +85,8 @@ export const apply = writeOperation({
 })
 
 /**
- * Whether an `Op` goes by the list of keys below a prefix. A key that has not arrived here is no condition of a commit, so a write
- * with such an `Op` first waits for all that other servers have answered.
+ * Returns whether an `Op` lists the keys under a prefix. The commit cannot check keys that this server has not seen, so
+ * a write with such an `Op` must catch up with the store first.
  */
 export function isOfTree(op: string): boolean {
   return op === 'delete-tree' || op === 'get-tree'
@@ -93,15 +96,15 @@ function isSessionError(error: unknown): boolean {
   return stateError.is(error, 'STATE_SESSION_INVALID', 'STATE_SESSION_MISSING')
 }
 
-/** What an `Op` does to one entry; undefined where there is no such. */
+/** Returns the handler for a write `Op`, or undefined if there is none. */
 export function kvWrite(op: string): ((tx: WriteTx, entry: DirEntry) => boolean) | undefined {
   return Object.hasOwn(OPERATIONS, op) ? OPERATIONS[op] : undefined
 }
 
 /**
- * Checks the size of a key and its value before they are written.
+ * Validates the size of a key and its value before a write.
  *
- * @throws HanseError for a key that is missing or too long, a value that is too large
+ * @throws HanseError if the key is missing or too long, or the value is too large
  */
 export function checkEntry(op: string, { Key, Value }: DirEntry, maxValueBytes: number): void {
   if (Key === '' && op !== 'delete-tree') throw invalid('Must provide key')
@@ -115,7 +118,7 @@ function invalid(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
 }
 
-/** Reads one entry; the reply has none where the key does not exist. */
+/** Reads one entry. `Entries` is null if the key does not exist. */
 export const get = readOperation({
   name: 'KVS.Get',
   args: KeyRequest,
@@ -128,7 +131,7 @@ export const get = readOperation({
   },
 })
 
-/** Lists all entries below a prefix, sorted by key. */
+/** Lists all entries under a prefix, sorted by key. */
 export const list = readOperation({
   name: 'KVS.List',
   args: KeyRequest,
@@ -147,7 +150,7 @@ export const list = readOperation({
   among: (tx) => tx.kv.dependOnAll(),
 })
 
-/** The keys below a prefix, with a separator only as far as its next occurrence. */
+/** Lists the keys under a prefix, each truncated after the next separator if one is given. */
 export const listKeys = readOperation({
   name: 'KVS.ListKeys',
   args: KeyListRequest,
@@ -166,7 +169,7 @@ export const listKeys = readOperation({
   among: (tx) => tx.kv.dependOnAll(),
 })
 
-/** Where listing has a right of its own (`acl.enable_key_list_policy`). */
+/** Requires `key:list` if `acl.enable_key_list_policy` is set. */
 function requireKeyList(prefix: string, rights: Rights, { acl }: Facts): void {
   if (acl.keyListPolicy) rights.need(rights.allows.keyList(prefix), 'key:list', prefix)
 }

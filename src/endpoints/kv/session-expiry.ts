@@ -1,14 +1,15 @@
 /**
- * The leader's duty for sessions: ends those whose TTL is over, lets go of lock-delays, and repairs.
+ * Leader task that invalidates sessions whose TTL has expired, removes expired lock-delays, and repairs orphaned
+ * sessions and locks.
  *
- * Times run by this server's own monotonic clock, from when it first saw a session, its last renewal or a lock-delay;
- * a server that takes the duty over begins anew. So a session never ends before its TTL and a delay is never cut short,
- * however the servers' clocks differ. Nothing is remembered but that: the rest is derived from the tables.
+ * Timers use this server's monotonic clock and start when it first sees a session, a renewal or a lock-delay. A new
+ * leader restarts them all. Regardless of clock skew, a session therefore never expires before its TTL and a lock-delay
+ * is never cut short. The timers are the only state; everything else is derived from the tables.
  *
- * What cannot be ended keeps nothing else waiting: it is tried again later, and the log says so each time.
+ * A session that cannot be invalidated does not block the others. Each failure is logged and retried later.
  *
- * There is something to repair only where a server wrote to the same store that knows no sessions: sessions whose node
- * or checks are not there or critical, locks whose session is not there.
+ * Repair is needed only if a server without session support wrote to the same store. It handles sessions whose node or
+ * checks are missing or critical, and locks whose session is missing.
  */
 import { type Clock, type Logger, messageOf, parseDuration, type Timer } from '#base'
 import type { Session } from '#codec'
@@ -16,22 +17,21 @@ import { checksOfSession, isStoreOutage, type ReadTx, type State, type WriteTx }
 import { Deadlines, type Timed } from '../deadlines.ts'
 
 const TICK_MS = 250
-/** The same while no session has a TTL and no lock a delay: one that is new is seen so much later. */
+/** Tick interval while there are no TTLs or lock-delays. A new one is noticed at most this late. */
 const IDLE_TICK_MS = 1_000
-/** A tick that comes so late says that this server stood still: nobody could renew, so all times begin anew. */
+/** A tick this late means that the server was stalled and clients could not renew, so all timers restart. */
 const STALL_MS = 5_000
-/** Between two looks for what is to be repaired. */
 const REPAIR_INTERVAL_MS = 30_000
-/** Part of its TTL that a session is given: renewals take their way, and a client's clock may be slower than ours. */
+/** Multiplier on the TTL, to allow for renewals in transit and for slow client clocks. */
 const TTL_GRACE = 1.5
-/** Between two attempts to end a session that could not be ended. */
+/** Delay before retrying a failed session invalidation. */
 const RETRY_MS = 10_000
-/** Sessions ended, and lock-delays removed, in one tick. */
+/** Maximum sessions invalidated, and lock-delays removed, per tick. */
 const MAX_PER_TICK = 64
 
 const NS_PER_MS = 1_000_000
 
-/** Ends sessions whose TTL is over, and removes lock-delays that are over. @returns what stops it */
+/** Invalidates expired sessions and removes expired lock-delays. @returns a function that stops the task */
 export function expireSessions(
   state: State,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
@@ -42,7 +42,9 @@ export function expireSessions(
   let stopped = false
   let timer: Timer
 
-  /** Goes on after what fails by itself. @throws where the store takes no writes at all: the state says so in the log */
+  /**
+   * Logs a single session's failure and continues. @throws if the store accepts no writes at all, which `State` logs
+   */
   const attempt = async (session: string, change: () => Promise<void>, onFailed = () => {}) => {
     if (stopped) return
     try {
@@ -50,7 +52,10 @@ export function expireSessions(
     } catch (error) {
       onFailed()
       if (isStoreOutage(error)) throw error
-      log.warn('cannot end a session and release its locks, trying again later', { session, error: messageOf(error) })
+      log.warn('failed to invalidate a session and release its locks, retrying later', {
+        session,
+        error: messageOf(error),
+      })
     }
   }
   const work = async () => {
@@ -58,7 +63,7 @@ export function expireSessions(
       const { key, version } = due
       const end = async () => {
         const { value: ended } = await state.write((tx) => endSession(tx, key, version))
-        if (ended) log.info('Session ended: it was not renewed', { session: key })
+        if (ended) log.info('Session expired: it was not renewed within its TTL', { session: key })
       }
       await attempt(key, end, () => ttls.putOff(due, clock.nowMs() + RETRY_MS))
     }
@@ -73,7 +78,7 @@ export function expireSessions(
     try {
       await work()
     } catch (error) {
-      log.debug('sessions were not ended', { error: messageOf(error) })
+      log.debug('failed to expire sessions', { error: messageOf(error) })
     }
     if (!stopped) tickAfter(ttls.isEmpty && delays.isEmpty ? IDLE_TICK_MS : TICK_MS)
   }
@@ -106,7 +111,10 @@ function lockDelays(state: State): readonly Timed[] {
   ).value
 }
 
-/** Ends a session unless it was renewed meanwhile, through whichever server. An end that has begun is completed. */
+/**
+ * Invalidates a session unless it was renewed through any server in the meantime. An invalidation that has begun is
+ * always completed.
+ */
 function endSession(tx: WriteTx, id: string, version: number): boolean {
   return (tx.resumed || tx.sessions.renewal(id)?.ModifyIndex === version) && tx.endSession(id)
 }
@@ -115,12 +123,12 @@ function removeDelay(tx: WriteTx, { key, version }: Timed): boolean {
   return tx.lockDelays.get(key)?.ModifyIndex === version && tx.deleteLockDelay(key)
 }
 
-/** Why a session cannot go on. */
+/** Returns the reason why a session is no longer valid, if any. */
 function brokenBy(tx: ReadTx, session: Session): string | undefined {
-  if (tx.nodes.get(session.Node) === undefined) return `node "${session.Node}" is not there`
+  if (tx.nodes.get(session.Node) === undefined) return `node "${session.Node}" does not exist`
   for (const id of checksOfSession(session)) {
     const check = tx.checks.get(session.Node, id)
-    if (check === undefined) return `check "${id}" is not there`
+    if (check === undefined) return `check "${id}" does not exist`
     if (check.Status === 'critical') return `check "${id}" is critical`
   }
   return undefined
@@ -137,11 +145,13 @@ async function repairSessions(state: State, log: Logger, attempt: Attempt): Prom
     await attempt(ID, async () => {
       const { value: reason } = await state.write((tx) => {
         const session = tx.sessions.get(ID)
-        const because = session && (brokenBy(tx, session) ?? (tx.resumed ? 'it was until a moment ago' : undefined))
+        const because =
+          session &&
+          (brokenBy(tx, session) ?? (tx.resumed ? 'its node or check was missing or critical a moment ago' : undefined))
         if (because !== undefined) tx.endSession(ID)
         return because
       })
-      if (reason !== undefined) log.warn('Ended a session whose node or check is gone', { session: ID, reason })
+      if (reason !== undefined) log.warn('Invalidated a session whose node or check is gone', { session: ID, reason })
     })
   }
   for (const id of unknown) {

@@ -1,8 +1,8 @@
 /**
- * Session.*: making, ending, renewing and reading sessions.
+ * Session.*: creating, destroying, renewing and reading sessions.
  *
- * What ends a session by itself is elsewhere: with its node and checks it ends in the transaction that changes these
- * (state/session-accessors.ts), and when its TTL is over the leader ends it (session-expiry.ts).
+ * Automatic invalidation happens elsewhere: in the transaction that changes a session's node or checks
+ * (state/session-accessors.ts), and on the leader when its TTL expires (session-expiry.ts).
  */
 
 import { formatDuration, parseDuration, uuid } from '#base'
@@ -19,29 +19,28 @@ import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 import { type FilteredReply, keep, type Rights, type SharedRights } from '../rights.ts'
 
-/** Bounds of a TTL; it runs in full before a session ends. The lower is the default of `session_ttl_min`. */
+/** Bounds of a session TTL, which always elapses in full. The lower bound is the default of `session_ttl_min`. */
 export const DEFAULT_MIN_TTL_MS = 10_000
 export const MAX_TTL_MS = 86_400_000
 const NS_PER_MS = 1_000_000
-/** A longer lock-delay is cut: it would only keep everyone from working. */
+/** Longer lock-delays are capped, because they would only block all clients. */
 const MAX_LOCK_DELAY_NS = 60_000_000_000
-/** More checks would not fit one transaction. */
+/** More checks would not fit in one transaction. */
 const MAX_CHECKS = 64
-/** Longest name, in bytes. */
 const MAX_NAME_BYTES = 1024
 
 function invalid(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
 }
 
-/** Makes a session, and replies with its ID; or destroys one. */
+/** Creates a session and returns its ID, or destroys a session. */
 export const apply = writeOperation({
   name: 'Session.Apply',
   args: SessionRequest,
   reply: string,
   scope: 'datacenter',
   authorize({ Op, Session: { Node } }, rights) {
-    // Whose session is to be destroyed is looked up in the transaction that does it.
+    // A destroy is authorized inside its transaction, where the session's node is looked up.
     if (Op !== 'destroy') requireWrite(rights, Node)
   },
   async run(context, { Op, Session: session }) {
@@ -89,7 +88,7 @@ function complete(session: Session, minTtlMs: number): Session {
   return { ...session, Behavior, TTL: ttlOf(session.TTL, minTtlMs), LockDelay }
 }
 
-/** The TTL as given, where it is one; "0s" is none. */
+/** Validates a TTL and returns it as given. "0s" means no TTL. */
 function ttlOf(text: string, minTtlMs: number): string {
   if (text === '') return ''
   const ns = parseDuration(text)
@@ -106,13 +105,13 @@ const idOf = ({ SessionID, Session }: Pick<SessionSpecificRequest, 'SessionID' |
 const replyOf = (sessions: readonly Session[]): IndexedSessions =>
   IndexedSessions.of({ Sessions: sessions.length === 0 ? null : sessions })
 
-/** Starts the TTL of a session anew, and shows the session. */
+/** Restarts a session's TTL and returns the session. */
 export const renew = writeOperation({
   name: 'Session.Renew',
   args: SessionSpecificRequest,
   reply: IndexedSessions,
   scope: 'datacenter',
-  anyone: 'whose session it is, is looked up in the transaction that renews it',
+  anyone: 'authorized inside the transaction, where the node of the session is looked up',
   bearer: ({ Token }) => Token,
   async run({ state, rights }, args) {
     if (idOf(args) === '') throw invalid('Must provide SessionID')
@@ -130,7 +129,7 @@ function visible(reply: IndexedSessions, { allows }: SharedRights): FilteredRepl
   return { reply: filtered ? replyOf(items ?? []) : reply, filtered }
 }
 
-/** Reads one session; the reply has none where it does not exist. */
+/** Reads one session. `Sessions` is null if it does not exist. */
 export const get = readOperation({
   name: 'Session.Get',
   args: SessionSpecificRequest,
@@ -143,7 +142,7 @@ export const get = readOperation({
   filter: visible,
 })
 
-/** All sessions, sorted by ID. */
+/** Lists all sessions, sorted by ID. */
 export const list = readOperation({
   name: 'Session.List',
   args: SessionSpecificRequest,

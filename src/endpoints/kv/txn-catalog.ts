@@ -1,6 +1,6 @@
 /**
- * What a transaction does to nodes, services, checks and sessions: the rules and rights of Catalog.Register and
- * Catalog.Deregister, with conditions on indexes.
+ * Transaction operations on nodes, services, checks and sessions. They have the validation and ACL checks of
+ * Catalog.Register and Catalog.Deregister, plus check-and-set.
  */
 import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, type TxnSessionOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
@@ -14,7 +14,7 @@ import {
 import { addressedInstance } from '../catalog/virtual-addresses.ts'
 import { failed, type Parts, type Performed, unknownVerb } from './txn-parts.ts'
 
-/** Verbs that nodes, services and checks have. */
+/** Write verbs for nodes, services and checks. */
 const WRITES: ReadonlySet<string> = new Set(['set', 'cas', 'delete', 'delete-cas'])
 
 /** Returns whether a verb changes a node, service or check. */
@@ -22,7 +22,7 @@ export function writesCatalog({ Verb }: { readonly Verb: string }): boolean {
   return WRITES.has(Verb)
 }
 
-/** @throws HanseError when a conditional write has another index than what is there; 0 is nothing there */
+/** @throws HanseError if a check-and-set index differs from the stored index; 0 means that the record must not exist */
 function checkIndex(verb: string, known: number | undefined, given: number, what: string): void {
   if (verb === 'cas' && (known ?? 0) !== given) throw failed(`failed to set ${what}, index is stale`)
   if (verb === 'delete-cas' && known !== undefined && known !== given) {
@@ -30,14 +30,14 @@ function checkIndex(verb: string, known: number | undefined, given: number, what
   }
 }
 
-/** Finds a node by its ID, which wins, or by its name. */
+/** Finds a node by ID or name. The ID takes precedence. */
 function findNode(tx: ReadTx, { Node }: TxnNodeOp) {
   const name =
     (Node.ID === '' ? undefined : tx.nodes.byId(Node.ID))?.Node ?? (Node.ID === '' || Node.Node ? Node.Node : '')
   return { name, known: tx.nodes.get(name) }
 }
 
-/** Reads a node; the transaction fails where there is none. */
+/** Reads a node. The transaction fails if the node does not exist. */
 export function readNode(tx: ReadTx, op: TxnNodeOp, { rights }: Parts): Performed {
   if (op.Verb !== 'get') throw unknownVerb('Node', op.Verb)
   const { name, known } = findNode(tx, op)
@@ -46,7 +46,7 @@ export function readNode(tx: ReadTx, op: TxnNodeOp, { rights }: Parts): Performe
   return [{ Node: known }]
 }
 
-/** Puts or deletes a node, on the condition that the verb sets. */
+/** Writes or deletes a node, with check-and-set if the verb requires it. */
 export function writeNodeOp(tx: WriteTx, op: TxnNodeOp, { rights, datacenter }: Parts): Performed {
   const { name, known } = findNode(tx, op)
   for (const each of new Set([name, op.Node.Node, known?.Node ?? ''])) {
@@ -69,7 +69,7 @@ const serviceIdOf = ({ Service }: TxnServiceOp): string => Service.ID || Service
 const serviceName = (op: TxnServiceOp): string =>
   `service ${JSON.stringify(serviceIdOf(op))} on node ${JSON.stringify(op.Node)}`
 
-/** Reads a service instance; the transaction fails where there is none. */
+/** Reads a service instance. The transaction fails if the instance does not exist. */
 export function readService(tx: ReadTx, op: TxnServiceOp, { rights }: Parts): Performed {
   if (op.Verb !== 'get') throw unknownVerb('Service', op.Verb)
   const known = tx.services.get(op.Node, serviceIdOf(op))
@@ -79,7 +79,7 @@ export function readService(tx: ReadTx, op: TxnServiceOp, { rights }: Parts): Pe
   return [{ Service: known }]
 }
 
-/** Puts or deletes a service instance, on the condition that the verb sets. */
+/** Writes or deletes a service instance, with check-and-set if the verb requires it. */
 export function writeService(tx: WriteTx, op: TxnServiceOp, { rights, datacenter }: Parts): Performed {
   if (op.Node === '') throw failed('Must provide node')
   const id = serviceIdOf(op)
@@ -106,13 +106,13 @@ const checkIdOf = ({ Check }: TxnCheckOp): string => Check.CheckID || Check.Name
 const checkName = (op: TxnCheckOp): string =>
   `check ${JSON.stringify(checkIdOf(op))} on node ${JSON.stringify(op.Check.Node)}`
 
-/** The service that a check is of; empty for those of a node. */
+/** Returns the service that a check belongs to, or an empty string for a node check. */
 function serviceOfCheck(tx: ReadTx, op: TxnCheckOp): string {
   const { Node, ServiceID, ServiceName } = tx.checks.get(op.Check.Node, checkIdOf(op)) ?? op.Check
   return ServiceID === '' ? '' : (tx.services.get(Node, ServiceID)?.Service ?? ServiceName)
 }
 
-/** Reads a health check; the transaction fails where there is none. */
+/** Reads a health check. The transaction fails if the check does not exist. */
 export function readCheck(tx: ReadTx, op: TxnCheckOp, { rights }: Parts): Performed {
   if (op.Verb !== 'get') throw unknownVerb('Check', op.Verb)
   const service = serviceOfCheck(tx, op)
@@ -123,7 +123,7 @@ export function readCheck(tx: ReadTx, op: TxnCheckOp, { rights }: Parts): Perfor
   return [{ Check: known }]
 }
 
-/** Puts or deletes a health check, on the condition that the verb sets. */
+/** Writes or deletes a health check, with check-and-set if the verb requires it. */
 export function writeCheck(tx: WriteTx, op: TxnCheckOp, { rights }: Parts): Performed {
   const { Node, ModifyIndex } = op.Check
   if (Node === '') throw failed('Must provide node')
@@ -144,7 +144,7 @@ export function writeCheck(tx: WriteTx, op: TxnCheckOp, { rights }: Parts): Perf
   return written === undefined ? [] : [{ Check: written }]
 }
 
-/** Sessions can only be ended. */
+/** Destroys a session. `delete` is the only session verb. */
 export function writeSession(tx: WriteTx, { Verb, Session: { ID } }: TxnSessionOp, { rights }: Parts): Performed {
   if (Verb !== 'delete') throw unknownVerb('Session', Verb)
   const known = tx.sessions.get(ID)

@@ -1,7 +1,8 @@
 /**
- * What a transaction does to keys: reads and checks here, writes as those of KVS.Apply, with words for what failed.
+ * Transaction operations on keys. Reads and checks are implemented here; writes reuse KVS.Apply and add error messages.
  *
- * A key that may not be read fails the transaction, so that nobody learns whether it is there; a tree leaves such keys out.
+ * Reading a key without permission fails the transaction, so that its existence is not revealed. `get-tree` omits such
+ * keys.
  */
 import type { DirEntry, TxnKVOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
@@ -48,7 +49,7 @@ function there(tx: ReadTx, key: string, missing: (name: string) => string): DirE
   return known
 }
 
-/** Why a write was not done whose condition was not met. */
+/** Error messages for conditional writes whose condition was not met. */
 const REFUSALS: Readonly<Record<string, (tx: ReadTx, key: string) => string>> = {
   cas: (_, key) => `failed to set key ${quoted(key)}, index is stale`,
   'delete-cas': (_, key) => `failed to delete key ${quoted(key)}, index is stale`,
@@ -62,7 +63,7 @@ export function writesKv({ Verb }: TxnKVOp): boolean {
   return kvWrite(Verb) !== undefined
 }
 
-/** Reads or checks a key, or reads all keys below a prefix. @throws HanseError for what is refused or failed */
+/** Reads or checks a key, or reads all keys under a prefix. @throws HanseError if the operation is denied or fails */
 export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, parts: Parts): Performed {
   const read = Object.hasOwn(READS, Verb) ? READS[Verb] : undefined
   if (read === undefined) throw unknownVerb('KV', Verb)
@@ -73,13 +74,13 @@ export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, parts: Parts): Per
 }
 
 /**
- * Writes, locks or deletes a key, or deletes all keys below a prefix.
+ * Writes, locks or deletes a key, or deletes all keys under a prefix.
  *
- * @throws HanseError for what is refused or failed
+ * @throws HanseError if the operation is denied or fails
  */
 export function writeKv(tx: WriteTx, { Verb, DirEnt }: TxnKVOp, { rights, maxValueBytes }: Parts): Performed {
   const { Key } = DirEnt
-  // To delete a prefix needs the right to write every key below it.
+  // Deleting a prefix requires write permission on every key under it.
   if (Verb === 'delete-tree') rights.need(rights.allows.keyWritePrefix(Key), 'key:write', Key)
   else rights.need(rights.allows.keyWrite(Key), 'key:write', Key)
   checkEntry(Verb, DirEnt, maxValueBytes)

@@ -1,29 +1,29 @@
 /**
- * What the parts of a transaction share: what they may use, what they give, how they fail.
+ * The context, result type and errors shared by all transaction operations.
  */
 import type { TxnResult } from '#codec'
 import type { AclPort } from '../acl-port.ts'
 import { endpointError } from '../errors.ts'
 import type { Rights } from '../rights.ts'
 
-/** What every operation of a transaction is checked with. */
+/** The context in which each operation of a transaction runs. */
 export interface Parts {
   readonly datacenter: string
   readonly rights: Rights
   readonly acl: AclPort
-  /** The largest value of a key. */
+  /** Maximum size of a KV value. */
   readonly maxValueBytes: number
 }
 
-/** What one operation shows: nothing, one thing, or a tree of keys. */
+/** The results of one operation: none, one record, or all keys under a prefix. */
 export type Performed = readonly Partial<TxnResult>[]
 
-/** The error of an operation that could not be done: the whole transaction is not. */
+/** Returns the error for a failed operation, which aborts the whole transaction. */
 export function failed(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
 }
 
-/** Returns the error for a verb that there is not for this sort of operation. */
+/** Returns the error for a verb that this operation type does not support. */
 export function unknownVerb(what: string, verb: string): Error {
   return failed(`unknown ${what} operation: ${verb}`)
 }

@@ -1,8 +1,8 @@
 /**
- * Txn.*: several operations at once: all of them are done, or none, and each sees what those before it wrote.
+ * Txn.*: atomic transactions, in which each operation sees the writes of the operations before it.
  *
- * Whatever keeps an operation from being done (a condition that is not met, a right that is missing) is an error of
- * that operation in the reply; all are looked at, so that a caller sees every error at once.
+ * An unmet condition or a missing permission is reported as that operation's error in the reply. All operations are
+ * evaluated, so the client sees every error at once.
  */
 import { aclError } from '#acl'
 import { HanseError, messageOf } from '#base'
@@ -25,12 +25,12 @@ import {
 import { readKv, writeKv, writesKv } from './txn-kv.ts'
 import { failed, type Parts, type Performed } from './txn-parts.ts'
 
-/** Most operations of one transaction. */
+/** Maximum operations per transaction. */
 export const MAX_TXN_OPERATIONS = 128
 
-const EACH_DECIDES = 'each operation in it says who may do it'
+const EACH_DECIDES = 'each operation in the transaction is authorized separately'
 
-/** Whether an operation changes anything. A transaction without such is only read. */
+/** Returns whether an operation is a write. A transaction without writes is read-only. */
 export function isTxnWrite({ KV, Node, Service, Check, Session }: TxnOp): boolean {
   if (KV !== null) return writesKv(KV)
   if (Session !== null) return true
@@ -43,8 +43,8 @@ function readOne(tx: ReadTx, { KV, Node, Service, Check, Session, Intention }: T
   if (Node !== null) return readNode(tx, Node, parts)
   if (Service !== null) return readService(tx, Service, parts)
   if (Check !== null) return readCheck(tx, Check, parts)
-  if (Session !== null) throw failed('sessions cannot be ended by a transaction that is only read')
-  if (Intention !== null) throw failed('intentions are not written by transactions')
+  if (Session !== null) throw failed('sessions cannot be deleted in a read-only transaction')
+  if (Intention !== null) throw failed('transactions do not support intentions')
   return []
 }
 
@@ -58,19 +58,19 @@ function writeOne(tx: WriteTx, op: TxnOp, parts: Parts): Performed {
   return Session === null ? [] : writeSession(tx, Session, parts)
 }
 
-/** Ends a transaction whose operations cannot all be done. */
+/** Thrown to abort a transaction in which an operation failed. */
 class Refused extends Error {
   readonly errors: readonly TxnError[]
 
   constructor(errors: readonly TxnError[]) {
-    super('the transaction is refused')
+    super('the transaction was aborted')
     this.errors = errors
   }
 }
 
 const isDenial = (error: HanseError): boolean => aclError.is(error, 'PERMISSION_DENIED')
 
-/** Runs every operation. @throws Refused with what failed, or only with the missing rights where there are such */
+/** Runs every operation. @throws Refused with all errors, or with only the ACL denials if there are any */
 function runAll(ops: readonly TxnOp[], run: (op: TxnOp) => Performed): readonly TxnResult[] {
   const results: TxnResult[] = []
   const errors: { readonly error: HanseError; readonly OpIndex: number }[] = []
@@ -95,7 +95,7 @@ function opsOf({ Ops }: { readonly Ops: readonly TxnOp[] | null }): readonly Txn
   return ops
 }
 
-/** The end of one session has nothing that must be done with it, so it may take several rounds, as Session.Apply does. */
+/** A lone session delete need not be atomic with anything else, so it may span several commits, as in Session.Apply. */
 const endsOneSession = ([first, second]: readonly TxnOp[]): boolean => first?.Session != null && second === undefined
 
 const partsOf = ({ datacenter, rights, acl, maxValueBytes }: CallContext): Parts => ({
@@ -105,7 +105,7 @@ const partsOf = ({ datacenter, rights, acl, maxValueBytes }: CallContext): Parts
   maxValueBytes,
 })
 
-/** Returns the results with the index that the commit has given them. */
+/** Replaces the pending index in a result with the commit index. */
 function committed(result: TxnResult, pending: number, index: number): TxnResult {
   const stamped = <T extends { readonly CreateIndex: number; readonly ModifyIndex: number }>(shown: T | null) =>
     shown?.ModifyIndex === pending
@@ -140,7 +140,7 @@ export const apply = writeOperation({
   },
 })
 
-/** Does operations that change nothing, all on one picture of the tables. */
+/** Runs a read-only transaction on a single snapshot of the state. */
 export const read = callOperation({
   name: 'Txn.Read',
   args: TxnReadRequest,

@@ -1,6 +1,6 @@
 /**
- * FederationState.*: which mesh gateways each datacenter has. Written in the primary only; every secondary has a copy,
- * so reads are answered from the tables here also while the primary is away.
+ * FederationState.*: the mesh gateways of each datacenter. States are written only in the primary and replicated to
+ * every secondary, so reads work while the primary is unreachable.
  *
  * Source: docs/protocol/federation.md §5.
  */
@@ -21,13 +21,13 @@ import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from 
 import { keep, type Rights } from '../rights.ts'
 import { seesCheckedInstance } from '../visible.ts'
 
-/** Writes or deletes one datacenter's state, in the primary. */
+/** Writes or deletes one datacenter's federation state in the primary. */
 export const apply = writeOperation({
   name: 'FederationState.Apply',
   args: FederationStateRequest,
   reply: bool,
   scope: 'primary',
-  // A datacenter speaks of itself.
+  // A datacenter may write only its own state.
   callers: ({ State }) => State?.Datacenter || ANY_DATACENTER,
   authorize: (_, rights) => rights.need(rights.allows.operatorWrite(), 'operator:write'),
   async run(context, { Op, State }) {
@@ -48,10 +48,10 @@ export const apply = writeOperation({
 })
 
 /**
- * A second datacenter of a name would take the gateways of the first away: who has the name keeps it while one of its
- * servers lives.
+ * Rejects a second datacenter with the same name, which would overwrite the first one's gateways. The current holder
+ * keeps the name as long as one of its servers is alive.
  *
- * @throws DATACENTER_NAME_TAKEN naming both sides
+ * @throws DATACENTER_NAME_TAKEN, naming the servers of both
  */
 function refuseNamesake(
   holders: readonly SpeakingServer[],
@@ -64,7 +64,7 @@ function refuseNamesake(
   const living = holders.filter(({ ID }) => alive.includes(ID))
   if (living.length === 0) return
   const names = (servers: readonly SpeakingServer[]) =>
-    servers.map(({ Name, Address }) => `"${Name}" at ${Address}`).join(', ') || 'servers that do not say who they are'
+    servers.map(({ Name, Address }) => `"${Name}" at ${Address}`).join(', ') || 'unidentified servers'
   const facts = { datacenter: Datacenter, holder: names(living), refused: names(claimants) }
   throw endpointError('DATACENTER_NAME_TAKEN', facts)
 }
@@ -77,7 +77,7 @@ function invalid(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
 }
 
-/** One datacenter's state. On the wire `Datacenter` says whose, `TargetDatacenter` who is asked. */
+/** Reads one datacenter's state. `Datacenter` selects the state, and `TargetDatacenter` routes the request. */
 export const get = readOperation({
   name: 'FederationState.Get',
   args: FederationStateQuery,
@@ -94,7 +94,7 @@ export const get = readOperation({
   },
 })
 
-/** All states; what a secondary's replication follows. */
+/** Lists all states. Secondaries watch this query for replication. */
 export const list = readOperation({
   name: 'FederationState.List',
   args: DCSpecificRequest,
@@ -107,7 +107,7 @@ export const list = readOperation({
   },
 })
 
-/** The mesh gateways of every datacenter that has some. */
+/** Lists the mesh gateways of every datacenter that has any. */
 export const listMeshGateways = readOperation({
   name: 'FederationState.ListMeshGateways',
   args: DCSpecificRequest,
@@ -131,7 +131,7 @@ export const listMeshGateways = readOperation({
   },
 })
 
-/** In the primary the primary's index is the state's own, which only its commit knows. */
+/** Fills in `PrimaryModifyIndex` in the primary. It equals the state's own index, which is unknown until the commit. */
 function asSeenHere(state: FederationState, { datacenter, primaryDatacenter }: ReadContext): FederationState {
   return datacenter === primaryDatacenter ? { ...state, PrimaryModifyIndex: state.ModifyIndex } : state
 }

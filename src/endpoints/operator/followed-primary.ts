@@ -1,14 +1,14 @@
 /**
- * Hanse.FollowPrimary: the decision to copy a primary that was set up anew. Until somebody decides, a secondary keeps what it has
- * (federation/replication/primary-identity.ts). Consul has no such operation.
+ * Hanse.FollowPrimary: an operator's decision to replicate from a new or rebuilt primary. Until then, a secondary
+ * retains its data (federation/replication/primary-identity.ts). Consul has no such operation.
  *
- * Who decides must be known to this datacenter itself: by a token that it has, or by a server's recovery token
- * (api/routes/federation.ts). The primary's word does not count before (primary-word.ts). What the primary is asked for the decision,
- * it is asked with a token that it knows.
+ * The operator must authenticate with this datacenter itself, with a token stored here or a server's recovery token
+ * (api/routes/federation.ts), because the new primary is not trusted yet (primary-word.ts). Requests to the primary use
+ * a token that the primary knows.
  *
- * Tokens of this datacenter alone stay, and link to policies and roles that the primary does not have. So the record of the
- * decision also says which copies it has got of them: noted when all are there, before any token links to one. Those that would
- * lose a denial go: whoever has one must not be allowed more than before.
+ * Local tokens remain, and they link to policies and roles that the primary does not have. The decision record
+ * therefore also maps those to their copies in the primary. The mapping is stored once all copies exist and before any
+ * token links to one. Tokens that would lose a deny rule are deleted, so that no token gains permissions.
  */
 import { builtinPolicyById } from '#acl'
 import { messageOf } from '#base'
@@ -23,12 +23,12 @@ import { getCopies, linkToCopies, renewalOf } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
 import { ownData } from './own-data.ts'
 
-/** Most tokens that a line of the log names. */
+/** Maximum tokens listed in one log line. */
 const MAX_NAMED = 16
 
 /**
- * From now on the primary is the one with this cluster ID, which must be the one that is offered. With `Keep` it first gets what
- * this datacenter has made by itself.
+ * Follows the primary with this cluster ID, which must be the offered primary. With `Keep`, this datacenter's own data
+ * are first copied to it.
  */
 export const followPrimary = writeOperation({
   name: 'Hanse.FollowPrimary',
@@ -56,16 +56,17 @@ export const followPrimary = writeOperation({
     const note = (Copies: KeptCopies | null) =>
       state.write((tx) => {
         const before = offered(tx)
-        // Tokens may link to the copies that another attempt has noted, now or in a moment, and this note need not name them. The
-        // primary before would delete those if it came back, so it needs a decision, too.
+        // Tokens may link, now or shortly, to copies that another attempt recorded and this record omits. The previous
+        // primary would delete those copies if it came back, so following it must also require a decision.
         tx.putFollowedPrimary({ ...before, ...(namesCopies(before.Copies) && NONE_COPIED), Copies })
       })
-    // Another primary may have come that is not noted yet. What it lacks is not gone, and nothing is written there.
+    // Yet another primary may have appeared and not been recorded. Do not write to it, or treat the objects that it
+    // lacks as deleted.
     const requireOffered = async () => {
       const found = knownBy(await asking(context, '')(roots, DCSpecificRequest.of()))
       if (!mayBe(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
     }
-    // Another server may have run an attempt, or made a token, a moment ago.
+    // Another server may have just run an attempt or created a token.
     await state.consistent()
     let copies = state.read(offered).value.Copies
     const isAsked = Keep || context.acl.enabled
@@ -75,10 +76,12 @@ export const followPrimary = writeOperation({
       const kept = await keepOwnData(context, state.read(ownData).value, tokenThere).catch(refused)
       copies = kept.copies
       await note(copies)
-      // Only now, when all else is in the primary: the error advises to follow it without -keep, which then loses nothing else.
+      // Report conflicts only after everything else is in the primary. The error advises following without -keep, which
+      // then loses nothing else.
       if (kept.others.length > 0) throw endpointError('PRIMARY_HAS_OTHERS', { primary, names: kept.others })
     } else if (copies === null && state.read(needsOwnData).value) {
-      // Some copies without the others could give a token a right without its denial. Whoever asks again does without.
+      // An incomplete set of copies could grant a token a permission without its deny rule. Repeating the command
+      // proceeds without copies.
       await note(KeptCopies.of())
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
@@ -96,7 +99,7 @@ export const followPrimary = writeOperation({
         renew(tx)
         const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
         const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
-        // Tokens that are written until the first copying are linked to the copies, too (acl/common.ts).
+        // Tokens written before the first replication round are also linked to the copies (acl/common.ts).
         tx.putFollowedPrimary({ ...followed, Copies: copies })
         return { before, followed: { ...followed, Copies: KeptCopies.of() } }
       },
@@ -105,14 +108,14 @@ export const followPrimary = writeOperation({
     const { Datacenter } = followed
     if (deleted.length > 0) {
       const accessors = deleted.slice(0, MAX_NAMED).join()
-      log.warn('deleted tokens that would have lost a denial', { tokens: deleted.length, accessors })
+      log.warn('deleted tokens that would have lost a deny rule', { tokens: deleted.length, accessors })
     }
-    log.warn('another primary is copied from now on', { Datacenter, before: before.ClusterID, now: ClusterID })
+    log.warn('now replicating from a different primary', { Datacenter, before: before.ClusterID, now: ClusterID })
     return followed
   },
 })
 
-/** Whether tokens of this datacenter alone link to anything that the primary may not have. */
+/** Returns whether any local token links to a policy or role that the primary may not have. */
 function needsOwnData(tx: ReadTx): boolean {
   const isOwn = ({ ID }: { readonly ID: string }) => builtinPolicyById(ID) === undefined
   return tx.aclTokens.all().some(({ Local, Policies, Roles }) => Local && (Policies?.some(isOwn) || Roles?.length))

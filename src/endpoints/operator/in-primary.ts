@@ -1,5 +1,5 @@
 /**
- * What stands in the primary for a policy or role of a datacenter that joins it.
+ * Finds or creates the primary's copy of a policy or role from a datacenter that joins it.
  */
 import { foldCase } from '#base'
 
@@ -12,11 +12,11 @@ interface Hashed extends Named {
   readonly Hash: Uint8Array | null
 }
 
-/** All of a kind that the primary has. Names are compared without regard to case. */
+/** An index of the primary's policies or roles. Names are case-insensitive. */
 export interface Indexed<S> {
-  /** As it was before anything of ours was written there. */
+  /** The objects that existed before any copies were written. */
   readonly byId: ReadonlyMap<string, S>
-  /** With what was written since. */
+  /** Includes the copies written since. */
   readonly byName: Map<string, S>
 }
 
@@ -27,39 +27,50 @@ export function indexed<S extends Named>(objects: readonly S[] | null): Indexed<
   }
 }
 
-/** How a policy or a role gets into the primary. */
+/** Options for copying a policy or role to the primary. */
 interface JoiningObjects<T, S> {
   readonly datacenter: string
   readonly all: Indexed<S>
-  /** As it is to be in the primary, without an ID. */
+  /** The object as it should be in the primary, without an ID. */
   readonly made: T
   readonly hashOf: (object: T) => Buffer
-  /** Whether logins here may be bound to it by its name: then they get what the primary has under that. */
+  /**
+   * Whether a local binding rule may bind logins to it by name. Those logins will get the primary's object of that
+   * name.
+   */
   readonly isBound: boolean
-  /** Whether something links to it that the primary does not have, and that must give no rights elsewhere. */
+  /**
+   * Whether it is linked from an object that the primary does not have yet, which must not gain permissions in other
+   * datacenters.
+   */
   readonly isLinkedAnew: boolean
-  /** What the namesake's hash is made of if it says the same as ours, though it is in force elsewhere. */
+  /**
+   * Returns the object that the primary's same-named object would hash as if it had our rules but applied in other
+   * datacenters.
+   */
   readonly alike: (namesake: S) => T
   readonly write: (made: T) => Promise<S>
 }
 
-/** What stands for a policy or role of ours in the primary. */
+/** The primary's counterpart of a local policy or role. */
 interface There {
   readonly id: string
-  /** Whether whoever has ours keeps their rights. */
+  /** Whether holders of the local object keep the same permissions. */
   readonly isSame: boolean
 }
 
 /**
- * Finds a policy or role of ours in the primary, or writes it there. Another one of the same name is not ours, though it may
- * say the same: it is in force elsewhere, where our tokens have no rights. Then ours gets the datacenter into its name.
+ * Finds a local policy or role in the primary, or writes it there. A different object with the same name is not reused
+ * even if its rules are equal, because it applies in datacenters where our tokens have no permissions. The copy's name
+ * then gets the datacenter as a suffix.
  */
 export async function inPrimary<T extends Named, S extends Hashed>(
   own: T,
   { datacenter, all, made, hashOf, isBound, alike, write, isLinkedAnew }: JoiningObjects<T, S>,
 ): Promise<There> {
   const isHash = (hash: Uint8Array | null, object: T) => hash !== null && hashOf(object).equals(hash)
-  // Known from a former primary, where it may have changed since, its name too: tokens of this datacenter alone keep linking to it.
+  // An object replicated from a former primary, where it may have been changed or renamed since. Local tokens keep
+  // linking to it.
   const known = all.byId.get(own.ID)
   let isSame = known === undefined || [own, made].some((one) => isHash(known.Hash, { ...one, Name: known.Name }))
   for (let at = 0; ; at++) {

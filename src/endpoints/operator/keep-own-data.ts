@@ -1,8 +1,9 @@
 /**
- * Takes what a datacenter has made by itself to the primary that it is going to copy, with the token of who wants it.
+ * Implements `follow-primary -keep`: copies a datacenter's own data to the primary that it is about to follow, using
+ * the operator's token.
  *
- * What the primary has stays as it is there. Rights stay those of this datacenter: a policy that was in force everywhere in a
- * federation of one must not be in force in all others.
+ * The primary's existing objects are not overwritten. Permissions stay scoped to this datacenter: a policy that applied
+ * everywhere in a single-datacenter federation must not start to apply in all the other datacenters.
  */
 import {
   ANONYMOUS_ACCESSOR,
@@ -44,15 +45,15 @@ import { type Indexed, indexed, inPrimary, type Named } from './in-primary.ts'
 import type { OwnData } from './own-data.ts'
 
 const ASK_TIMEOUT_MS = 10_000
-/** Tokens that end sooner, or have ended, stay behind: the primary refuses to make any that live less than a minute. */
+/** Tokens that expire sooner are not copied, because the primary rejects tokens that live for less than a minute. */
 const LEAST_LIFE_MS = 120_000
-/** Times that a token is written which others change as well. */
+/** Maximum check-and-set attempts for a token that is being changed concurrently. */
 const MAX_ATTEMPTS = 8
 
-/** Puts a question to the primary. */
+/** Makes an RPC call to the primary. */
 type Ask = <A extends object, R>(wire: WireCall<A, R>, args: A) => Promise<R>
 
-/** Maps IDs of policies or roles here to those in the primary. */
+/** Maps local policy or role IDs to their IDs in the primary. */
 type Ids = ReadonlyMap<string, string>
 
 interface Links {
@@ -62,14 +63,14 @@ interface Links {
 
 export interface Kept {
   readonly copies: KeptCopies
-  /** What the primary has otherwise under the same name, or refuses. */
+  /** The objects that conflict with a same-named object in the primary, or that the primary rejected. */
   readonly others: readonly string[]
 }
 
 /**
- * Writes in the primary what it does not have. It may be called again.
+ * Writes the objects that the primary does not have. It is idempotent.
  *
- * @throws what the primary refuses all of it with; then some may be there
+ * @throws if the primary rejects the whole request; some objects may have been written by then
  */
 export async function keepOwnData(context: CallContext, own: OwnData, Token: string): Promise<Kept> {
   const { datacenter } = context
@@ -81,7 +82,7 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
     rules.some(({ BindType, BindName }) => BindType === type && mayMake(BindName, name))
   const isNeeded = (type: BindType, objects: readonly Named[]) =>
     objects.length > 0 || rules.some(({ BindType }) => BindType === type)
-  // Logins that are bound to a role get what its policies are in the primary, too.
+  // Logins bound to a role also get the primary's version of the role's policies.
   const ofBoundRoles = new Set(
     own.roles.flatMap(({ Name, Policies }) => (isBound('role', Name) ? (Policies ?? []).map(({ ID }) => ID) : [])),
   )
@@ -90,7 +91,7 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
   const tokens =
     living.length === 0 ? [] : ((await ask(tokenList, ACLTokenListRequest.of({ IncludeGlobal: true }))).Tokens ?? [])
   const known = new Map(tokens.map((token) => [token.AccessorID, token]))
-  // Setups may name the accessor, and leave the secret to each datacenter.
+  // A setup may fix the accessor ID but let each datacenter generate its own secret.
   const isSame = (token: ACLToken) => {
     const there = known.get(token.AccessorID)
     return there?.SecretID === token.SecretID && there.Hash?.equals(tokenHash(token)) === true
@@ -119,7 +120,7 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
       write: (Policy) => ask(policySet, ACLPolicySetRequest.of({ Policy })),
     })
     if (!there.isSame) others.push(`policy "${policy.Name}"`)
-    // A policy for other datacenters has given no rights here, so no link to it is taken along.
+    // A policy scoped to other datacenters granted nothing here, so links to it are dropped.
     if (isInForce) links.policies.set(policy.ID, there.id)
   }
   const namesakes = new Map(own.policies.map(({ ID, Name }) => [ID, policies.byName.get(foldCase(Name))?.ID ?? '']))
@@ -138,7 +139,8 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
     if (!there.isSame) others.push(`role "${role.Name}"`)
     links.roles.set(role.ID, there.id)
   }
-  // Logins that are bound to a name that nothing has here get nothing by it, and would get what the primary has.
+  // A login bound to a name that does not exist locally gets nothing now, but would get the primary's object of that
+  // name.
   const copied = new Set([...links.policies.values(), ...links.roles.values()])
   const isGained = (type: BindType, { ID, Name }: Named, here: Named | undefined) =>
     here === undefined && !copied.has(ID) && isBound(type, Name)
@@ -159,7 +161,8 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
       others.push(`token "${token.AccessorID}"`)
     }
   }
-  // The last: a variable may stand for more names than an error has, and what would be lost must be among these.
+  // Append these last: a bind name variable may match more names than the error lists, and the objects at risk must be
+  // among those listed.
   others.push(
     ...gained.policies.map(({ Name }) => `policy "${Name}"`),
     ...gained.roles.map(({ Name }) => `role "${Name}"`),
@@ -169,8 +172,8 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
 }
 
 /**
- * Every datacenter has the anonymous token. What it may do here is in force here alone, so it is added to what it may do there: to
- * what that is by now, since somebody may have taken a right from it, or another datacenter may join, meanwhile.
+ * Merges this datacenter's anonymous token into the primary's. Its permissions are scoped to this datacenter, so they
+ * can be added. Uses check-and-set, because a permission may be revoked or another datacenter may join concurrently.
  */
 async function addToAnonymous(ask: Ask, given: ACLToken): Promise<void> {
   for (let attempts = 1; ; attempts++) {
@@ -186,7 +189,7 @@ async function addToAnonymous(ask: Ask, given: ACLToken): Promise<void> {
   }
 }
 
-/** Whether a binding rule may come to this name, whatever its variables stand for. */
+/** Returns whether a binding rule's name template can expand to this name, for any values of its variables. */
 function mayMake(bindName: string, name: string): boolean {
   const [start = '', ...more] = foldCase(bindName).split(/\$\{[^}]*\}/)
   const end = more.at(-1)
@@ -194,27 +197,30 @@ function mayMake(bindName: string, name: string): boolean {
   return end === undefined ? folded === start : folded.startsWith(start) && folded.endsWith(end)
 }
 
-/** The way to put questions to the primary, with the token of who wants to follow it. */
+/** Returns a function that calls the primary with the operator's token. */
 export function asking({ ask, primaryDatacenter: datacenter }: CallContext, Token: string): Ask {
-  // A server that is cut off from its store would answer from memory, without what was kept since.
+  // Use consistent reads: a server cut off from its store would respond from memory, without the copies written since.
   const how = { Token, Datacenter: datacenter, RequireConsistent: true }
   return (wire, args) => ask(wire, { ...args, ...how }, { datacenter, timeoutMs: ASK_TIMEOUT_MS })
 }
 
-/** Why the primary does not take an object, which keeps no other from being taken. @throws what is not about the object */
+/**
+ * Returns the reason why the primary rejected one object, so that the other objects can still be copied. @throws errors
+ * that are not about the object
+ */
 async function refusalOf(ask: Ask, writing: Promise<unknown>): Promise<string | undefined> {
   try {
     await writing
     return undefined
   } catch (error) {
     if (!endpointError.is(error, 'REMOTE_ERROR')) throw error
-    // A primary that does not reach its store says nothing about the object.
+    // Check that the primary can reach its store. If it cannot, the error is not about the object.
     await ask(get, ConfigEntryQuery.of({ Kind: 'mesh', Name: 'mesh', RequireConsistent: true }))
     return messageOf(error)
   }
 }
 
-/** A token with the links of another one besides its own; one that it has already is not added again. */
+/** Merges another token's links into a token, without duplicates. */
 function withLinksOf(token: ACLToken, other: ACLToken): ACLToken {
   const both = <L>(links: readonly L[] | null, more: readonly L[] | null, keyOf: (link: L) => string) => [
     ...new Map([...(links ?? []), ...(more ?? [])].map((link) => [keyOf(link), link])).values(),
@@ -230,7 +236,10 @@ function withLinksOf(token: ACLToken, other: ACLToken): ACLToken {
   }
 }
 
-/** What is built in is in force everywhere: whoever had it here gets a policy that says the same of this datacenter alone. */
+/**
+ * Built-in policies apply in every datacenter, so their holders get an equivalent policy that is scoped to this
+ * datacenter.
+ */
 function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readonly ACLPolicy[] {
   const linked = new Set([...roles, ...tokens].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
   return builtinPolicies
@@ -238,16 +247,19 @@ function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readon
     .map((policy) => ({ ...policy, Name: `${policy.Name.replace('builtin/', '')}-${datacenter}` }))
 }
 
-/** The copies that take the place of what is here: copying leaves what has the same ID in the primary, or is built in. */
+/**
+ * Returns the copies that replace local objects. Objects that are built in or have the same ID in the primary survive
+ * replication and are excluded.
+ */
 function replacing(ids: Ids, { byId }: Indexed<Named>): Readonly<Record<string, string>> {
   return Object.fromEntries([...ids].filter(([id]) => !byId.has(id) && builtinPolicyById(id) === undefined))
 }
 
 /**
- * Writes entries that the primary does not have. What intentions say of all services comes last, and what they allow only where all
- * exceptions are there: else it could allow in every datacenter what is denied in each.
+ * Writes the config entries that the primary does not have. Wildcard intentions come last, and a wildcard allow is
+ * written only if all its exceptions were. Otherwise it could allow in every datacenter what each of them denies.
  *
- * @returns those that the primary has otherwise, or refuses
+ * @returns the entries that conflict or were rejected
  */
 async function keepEntries(ask: Ask, entries: readonly ConfigEntry[]): Promise<string[]> {
   const isIntention = ({ Kind }: ConfigEntry) => Kind === 'service-intentions'
@@ -264,16 +276,16 @@ async function keepEntries(ask: Ask, entries: readonly ConfigEntry[]): Promise<s
   const left =
     exceptions.length === 0 || forAll.every(isDenial)
       ? await keepInAnyOrder(ask, forAll)
-      : forAll.map(() => 'service-intentions "*" (its exceptions are not there)')
+      : forAll.map(() => 'service-intentions "*" (its exceptions could not be copied)')
   return [...others, ...exceptions, ...left]
 }
 
-/** Whether an entry denies something to callers, and allows nothing to any. */
+/** Returns whether an entry consists only of deny intentions. */
 function isDenial(entry: ConfigEntry): boolean {
   return entry.Kind === 'service-intentions' && (entry.Sources ?? []).every((source) => source?.Action === 'deny')
 }
 
-/** Entries may need others: they are tried for as long as some can be written. */
+/** Entries may depend on each other, so rejected entries are retried as long as each pass writes at least one. */
 async function keepInAnyOrder(ask: Ask, entries: readonly ConfigEntry[]): Promise<string[]> {
   const others: string[] = []
   let left = entries
@@ -304,7 +316,10 @@ async function keepInAnyOrder(ask: Ask, entries: readonly ConfigEntry[]): Promis
   return others
 }
 
-/** Returns links as they are in the primary, which refuses those to what was deleted: they give nothing here either. */
+/**
+ * Translates links to the primary's IDs. Dangling links are dropped: the primary rejects them, and they grant nothing
+ * here either.
+ */
 function linksTo(links: ACLToken['Policies'], ids: Ids): ACLToken['Policies'] {
   const target = (id: string) => ids.get(id) ?? builtinPolicyById(id)?.ID
   return links?.map(({ ID, Name }) => ({ ID: target(ID) ?? '', Name })).filter(({ ID }) => ID !== '') ?? null
@@ -318,7 +333,9 @@ function isHere({ Datacenters }: InForce, datacenter: string): boolean {
   return !Datacenters?.length || Datacenters.includes(datacenter)
 }
 
-/** Returns a role or token with links as they are in the primary, and with the identities that it has here, for here alone. */
+/**
+ * Returns a role or token with its links translated to the primary's IDs and its identities scoped to this datacenter.
+ */
 function linked<T extends Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>>(
   object: T,
   { policies }: Links,

@@ -1,5 +1,6 @@
 /**
- * The copies in the primary of what this datacenter has made (keep-own-data.ts): they take its place once the primary is followed.
+ * Fetches the primary's copies of this datacenter's own policies and roles (keep-own-data.ts) and relinks tokens to
+ * them. The copies replace the originals once the primary is followed.
  */
 import { builtinPolicyById, policiesInForce, policyHash, roleHash, tokenHash } from '#acl'
 import { messageOf } from '#base'
@@ -15,17 +16,19 @@ import { namesCopies } from './copied-primary.ts'
 import { asking } from './keep-own-data.ts'
 import { type InPrimary, relinked } from './lost-denials.ts'
 
-/** Tokens that one transaction links anew; their descriptions may be long. */
+/** Tokens relinked per transaction. The batch is small because descriptions can be long. */
 const TOKENS_PER_COMMIT = 8
-/** The indexes of the primary mean nothing here. */
+/** The primary's indexes are meaningless in this datacenter. */
 const ANEW = { CreateIndex: 0, ModifyIndex: 0 }
 
 const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
 
 /**
- * Gets the copies, as they are by now. They are here before what they replace is deleted, so no token misses a denial meanwhile.
+ * Fetches and stores the current copies. They are stored before the originals are deleted, so no token is ever without
+ * its deny rules.
  *
- * @returns what the primary has of all that tokens link to here; undefined where it shows that to nobody
+ * @returns the primary's version of every object that local tokens link to, or undefined if no available token may read
+ *   them
  */
 export async function getCopies(
   context: CallContext,
@@ -33,7 +36,8 @@ export async function getCopies(
   Token: string,
 ): Promise<InPrimary | undefined> {
   let refusal: unknown
-  // Without -keep, a token will do that is valid here alone. What is copied afterwards is seen with the other one.
+  // Without -keep, the operator's token may be valid only in this datacenter. The replication token sees everything
+  // that will be replicated.
   for (const token of [Token, context.acl.replicationToken()]) {
     try {
       return await getCopiesWith(token, context, copies)
@@ -46,7 +50,7 @@ export async function getCopies(
   return undefined
 }
 
-/** A primary without access control has no policies. @throws what else is wrong */
+/** Treats a primary with ACLs disabled as having no policies. @throws any other error */
 function withoutAccessControl(error: unknown, copies: KeptCopies): InPrimary {
   if (namesCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
   return { policies: new Map(), roles: new Map() }
@@ -55,7 +59,7 @@ function withoutAccessControl(error: unknown, copies: KeptCopies): InPrimary {
 async function getCopiesWith(Token: string, context: CallContext, copies: KeptCopies): Promise<InPrimary> {
   const { state, acl } = context
   const ask = asking(context, Token)
-  // Logins go on making tokens meanwhile, which may link to anything.
+  // Logins keep creating tokens in the meantime, and those may link to any policy or role.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
     const [roles, tokens] = [tx.aclRoles.all(), tx.aclTokens.all().filter(({ Local }) => Local)]
@@ -79,7 +83,8 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
     wanted.filter((id) => builtinPolicyById(id) === undefined),
     async (PolicyIDs) => (await ask(policyBatchRead, ACLPolicyBatchGetRequest.of({ PolicyIDs }))).Policies,
   )
-  // What gives rights here stays as it is until the primary is copied at one moment. An earlier attempt may have left other copies.
+  // Objects in use stay unchanged until the atomic switch to the new primary. An earlier attempt may have left
+  // different copies.
   const inUse = state.read((tx) => idsInUse(tx, roleCopies)).value
   for (const policy of policies.filter(({ ID }) => policyCopies.has(ID))) {
     await state.write((tx) => {
@@ -98,8 +103,9 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
 }
 
 /**
- * Returns what brings the copies up to date that were left as they are because tokens link to them. It belongs into the transaction of
- * the decision: by then no token is left that loses a denial by it, and from then on new tokens get these copies.
+ * Returns a function that updates the copies that were left unchanged because tokens link to them. It must run in the
+ * decision's transaction: by then no remaining token loses a deny rule through the update, and from then on new tokens
+ * get these copies.
  */
 export function renewalOf(tx: ReadTx, copies: KeptCopies, there: InPrimary | undefined): (tx: WriteTx) => void {
   const outdated = <T>(
@@ -122,29 +128,32 @@ export function renewalOf(tx: ReadTx, copies: KeptCopies, there: InPrimary | und
   }
 }
 
-/** Policies and roles that tokens link to, and the policies of those roles and of all that are no copies. */
+/**
+ * Returns the IDs of the policies and roles that tokens link to, plus the policies of those roles and of all roles that
+ * are not copies.
+ */
 function idsInUse(tx: ReadTx, roleCopies: ReadonlySet<string>): ReadonlySet<string> {
   const ofTokens = new Set(tx.aclTokens.all().flatMap(({ Policies, Roles }) => [...idsOf(Policies), ...idsOf(Roles)]))
   const roles = tx.aclRoles.all().filter(({ ID }) => ofTokens.has(ID) || !roleCopies.has(ID))
   return new Set([...ofTokens, ...roles.flatMap(({ Policies }) => idsOf(Policies))])
 }
 
-/** How tokens are prepared for a decision. */
+/** Options for relinking tokens as part of the decision to follow a primary. */
 interface Decision<T> {
   readonly datacenter: string
   readonly copies: KeptCopies
-  /** Whether a token would lose a denial with the links that it gets: then it is deleted. */
+  /** Returns whether a token would lose a deny rule with its new links, in which case it is deleted. */
   readonly losesDenial: (tx: ReadTx, token: ACLToken) => boolean
-  /** Is called in each transaction. @throws where there is nothing to decide any more */
+  /** Called in each transaction. @throws if the decision no longer applies */
   readonly check: (tx: ReadTx) => void
   readonly decide: (tx: WriteTx) => T
 }
 
 /**
- * Links all roles and tokens to the copies, and returns what `decide` does. Logins go on making tokens meanwhile, so the last ones
- * are linked in its transaction.
+ * Relinks all roles and tokens to the copies and runs `decide`. Logins keep creating tokens in the meantime, so the
+ * last tokens are relinked in the transaction of `decide`.
  *
- * @returns also the accessors of the tokens that were deleted
+ * @returns the result of `decide`, and the accessor IDs of the deleted tokens
  */
 export async function linkToCopies<T extends object>(
   state: CallState,
@@ -176,12 +185,13 @@ export async function linkToCopies<T extends object>(
       }
     }
   }
-  // A role that the primary has, too, stays, and must not lose a denial before it is copied.
+  // A role that also exists in the primary remains, and must not lose a deny rule before it is replicated.
   for (const { ID } of state.read((tx) => tx.aclRoles.all().filter(isOld)).value) {
     await state.write((tx) => {
       const role = tx.aclRoles.get(ID)
       if (role === undefined) return
-      // Tokens are judged by what the role says now, so it must go on saying that: the copy may have been changed or deleted since.
+      // Tokens are evaluated against the role's current rules, so those must not change. The copy may have been changed
+      // or deleted since.
       const rulesOf = (id: string) => {
         const policy = tx.aclPolicies.get(id)
         return policy && policiesInForce([policy], datacenter)[0]?.Rules
@@ -202,7 +212,7 @@ export async function linkToCopies<T extends object>(
         link(tx, left.slice(from, from + TOKENS_PER_COMMIT))
       })
     }
-    // Has the answers ready for all tokens as they are by now: a write that looked at all their policies would be too large.
+    // Memoize the results for all current tokens. A write transaction that read all their policies would be too large.
     state.read(old)
     const { value } = await state.write((tx) => {
       tx.relyOnLocalTokens()

@@ -1,8 +1,9 @@
 /**
- * Internal.KeyringOperation: gossip keys of all pools at once.
+ * Internal.KeyringOperation: manages the gossip encryption keys of all pools in the federation.
  *
- * The server that is asked runs its WAN and LAN pools and asks every other datacenter to run its LAN pool
- * (`Forwarded`). A pool or datacenter that fails is an entry with `Error`; the others' answers are not lost.
+ * The receiving server runs the operation on its WAN and LAN pools and forwards it (`Forwarded`) to every other
+ * datacenter for its LAN pool. A failed pool or datacenter yields an entry with `Error`; the other results are still
+ * returned.
  */
 import { messageOf } from '#base'
 import { KeyringRequest, KeyringResponse, KeyringResponses } from '#codec'
@@ -10,7 +11,7 @@ import type { KeyOperations, KeyringResult } from '#gossip'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type CallContext, callOperation } from '../operation.ts'
 
-/** Longest time for another datacenter's answer; the caller gets all answers together. */
+/** Timeout for another datacenter's response. The client gets all results together. */
 const OTHER_DATACENTER_TIMEOUT_MS = 20_000
 const MAX_RELAY_FACTOR = 5
 

@@ -1,6 +1,7 @@
 /**
- * Tokens of a datacenter alone that would lose a denial once it copies a primary. There is one rule: what the policies of a token keep
- * it from now, they keep it from afterwards, or the token goes. What the primary allows besides is for the primary to decide.
+ * Finds the local tokens that would lose a deny rule when the datacenter starts to replicate from a primary. Whatever a
+ * token's policies deny now must still be denied afterwards, or the token is deleted. Any additional grants are the
+ * primary's decision.
  */
 import {
   allowsMoreWithout,
@@ -14,29 +15,30 @@ import type { ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { ReadTx } from '#state'
 import type { CallContext } from '../operation.ts'
 
-/** What the primary has, by its IDs. */
+/** The primary's policies and roles, by ID. */
 export interface InPrimary {
   readonly policies: ReadonlyMap<string, ACLPolicy>
   readonly roles: ReadonlyMap<string, ACLRole>
 }
 
-/** Links with each copy in the place of its original. */
+/** Replaces each link to an original with a link to its copy. */
 export function relinked(links: ACLToken['Policies'], copies: ReadonlyMap<string, string>): ACLToken['Policies'] {
   return links?.map((link) => ({ ...link, ID: copies.get(link.ID) ?? link.ID })) ?? null
 }
 
 /**
- * Returns the question whether a token loses a denial.
+ * Returns a predicate that tests whether a token would lose a deny rule.
  *
- * @param copies - maps policies and roles to those that take their place
- * @param there - what the primary has of all that tokens link to; undefined where it does not show it: then any of it may be there
+ * @param copies - maps policies and roles to their replacements
+ * @param there - the primary's version of every object that tokens link to; undefined if they cannot be read, in which
+ *   case any of them may exist there
  */
 export function losesDenial(
   { acl, datacenter }: Pick<CallContext, 'acl' | 'datacenter'>,
   copies: ReadonlyMap<string, string>,
   there: InPrimary | undefined,
 ): (tx: ReadTx, token: ACLToken) => boolean {
-  // Logins make many tokens with the same rights.
+  // Memoized, because logins create many tokens with the same links.
   const known = new Map<string, boolean>()
   const rulesOf = (token: ACLToken, stored: LinkedObjects) =>
     new Set(policiesInForce(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
@@ -52,7 +54,8 @@ export function losesDenial(
       role: (id) => tx.aclRoles.get(id),
     }
     const before = rulesOf(token, here)
-    // Until the first copying it has what is here: the copies as an earlier attempt may have got them, and as the decision renews them.
+    // Until the first replication round, the token uses local objects: the copies as an earlier attempt stored them,
+    // and as the decision refreshes them.
     const renewed: LinkedObjects = {
       policy: (id) => (ofCopies.has(id) ? there?.policies.get(id) : undefined) ?? here.policy(id),
       role: (id) => (ofCopies.has(id) ? there?.roles.get(id) : undefined) ?? here.role(id),
@@ -64,12 +67,12 @@ export function losesDenial(
       try {
         return lost.length > 0 && allowsMoreWithout(lost.map(parseRules), [...kept].map(parseRules), acl.defaultPolicy)
       } catch {
-        // Rules that cannot be read allow nothing: without them a token would be good again.
+        // Unparsable rules allow nothing, so losing them would make the token usable again.
         return true
       }
     }
     if (isLost(rulesOf(linked, here)) || isLost(rulesOf(linked, renewed))) return true
-    // What several policies allow, one of them allows by itself.
+    // Anything that several policies allow is allowed by one of them alone, so testing each singly is enough.
     return isLost(after) || (there === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
   }
   return (tx, token) => {

@@ -1,9 +1,9 @@
 /**
- * Operator.*: the servers of a datacenter as an operator looks at and changes them.
+ * Operator.*: inspecting and managing a datacenter's servers (Raft peers, leadership, Autopilot).
  *
- * Names and shapes are Consul's, whose servers keep their store by Raft. Here the store is SQLite or etcd, so some words
- * have another meaning: a voter is a server that the store counts on, the last index is the revision that a server has
- * applied, the leader is who holds the lease, and there is one term, 1 (docs/operating/several-servers.md).
+ * The names and schemas are Consul's, whose servers use Raft. Hanse stores data in SQLite or etcd, so some terms
+ * differ: a voter is a server that counts towards the store's quorum, the last index is the revision that a server has
+ * applied, the leader is the holder of the lease, and the term is always 1 (docs/operating/several-servers.md).
  */
 import { parseDuration, sleep } from '#base'
 import {
@@ -31,9 +31,9 @@ import type { Rights } from '../rights.ts'
 
 export { usage } from '../catalog/usage.ts'
 
-/** How long a server that gave the lead up, or was asked to, leaves it to others. */
+/** How long a server that stepped down, or was asked to, stays out of leader elections. */
 export const STAND_DOWN_MS = 5_000
-/** How long the server that is to lead has to take it. */
+/** How long the target server has to acquire leadership. */
 const TAKE_LIMIT_MS = 4_000
 const TAKE_LOOK_MS = 50
 const SERF_STATUS = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 } as const
@@ -47,7 +47,7 @@ function serversOf({ ports }: { readonly ports: Pick<Ports, 'servers'> }): Serve
   return ports.servers
 }
 
-/** A server with what it says of itself. */
+/** A server with its self-reported statistics. */
 export interface ServerHealth {
   readonly server: DatacenterServer
   readonly healthy: boolean
@@ -60,11 +60,11 @@ export interface ServerHealth {
 export interface DatacenterHealth {
   readonly servers: readonly ServerHealth[]
   readonly healthy: boolean
-  /** How many more may die while a majority of the voters stays healthy. */
+  /** How many more servers can fail while a majority of the voters stays healthy. */
   readonly failureTolerance: number
 }
 
-/** Asks every server how it is. Healthy is who is alive in gossip and answers. */
+/** Collects the health of every server. A server is healthy if it is alive in gossip and responds. */
 export async function healthOf(port: ServersPort): Promise<DatacenterHealth> {
   const servers = await Promise.all(
     (await port.list()).map(async (server) => {
@@ -147,7 +147,7 @@ export const raftRemovePeerById = writeOperation({
   run: (context, { ID }) => removePeer(context, 'id', ID, (server) => server.id),
 })
 
-/** Hands the lead over; the named server gets it because all others stand down for a while. */
+/** Transfers leadership. The target wins the election because all other servers stand down for a while. */
 export const transferLeader = writeOperation({
   name: 'Operator.TransferLeader',
   args: LeadershipTransferRequest,
@@ -164,7 +164,7 @@ export const transferLeader = writeOperation({
     const rest = target ? others.filter((server) => server !== target) : []
     const holdOff = async (HoldOffMs: number) => {
       const body = encode(StandDownRequest, StandDownRequest.of({ HoldOffMs, Token }))
-      // A server that does not answer may take the lead; then the call fails with LEAD_NOT_TAKEN.
+      // A server that does not respond may acquire leadership, in which case the call fails with LEAD_NOT_TAKEN.
       const told = rest.map((server) => port.call(server, standDown.name, body).catch(() => undefined))
       await Promise.all(told)
       await port.standDown(HoldOffMs)
@@ -179,7 +179,7 @@ export const transferLeader = writeOperation({
   },
 })
 
-/** Waits until the server that is to lead does. */
+/** Waits until the target server is the leader. */
 async function isTaken({ clock }: CallContext, port: ServersPort, target?: DatacenterServer): Promise<boolean> {
   for (const deadline = clock.nowMs() + TAKE_LIMIT_MS; clock.nowMs() < deadline; ) {
     const leader = (await port.list()).find((server) => server.leader)
@@ -189,7 +189,7 @@ async function isTaken({ clock }: CallContext, port: ServersPort, target?: Datac
   return false
 }
 
-/** One server asks another not to take the lead for a while. Consul has no such operation. */
+/** Tells another server to stay out of leader elections for a while. Consul has no such operation. */
 export const standDown = writeOperation({
   name: 'Hanse.StandDown',
   args: StandDownRequest,
@@ -203,7 +203,7 @@ export const standDown = writeOperation({
   },
 })
 
-/** Returns the Autopilot configuration as somebody set it, or else as the configuration file has it. */
+/** Returns the stored Autopilot configuration, falling back to the configuration file. */
 export function autopilotConfigOf({
   state,
   ports,
@@ -223,7 +223,7 @@ export const autopilotGetConfiguration = callOperation({
   run: async (context) => autopilotConfigOf(context),
 })
 
-/** @returns false where it was to replace another version than the one that is there */
+/** Sets the Autopilot configuration. @returns false if the check-and-set index does not match */
 export const autopilotSetConfiguration = writeOperation({
   name: 'Operator.AutopilotSetConfiguration',
   args: AutopilotSetConfigRequest,

@@ -1,17 +1,17 @@
 /**
- * What a datacenter has made while it was a primary, or alone. As soon as it copies a primary, all of this is deleted here,
- * because the primary does not have it.
+ * The data that a datacenter created while it was a primary or standalone. Replicating from a primary deletes all of
+ * it, because the primary does not have it.
  */
 import { builtinPolicyById, GLOBAL_MANAGEMENT_ID } from '#acl'
 import type { ACLPolicy, ACLRole, ACLToken, ConfigEntry } from '#codec'
 import type { ReadTx } from '#state'
 
-/** What a primary would replace here. */
+/** The local data that replication from a primary would replace. */
 export interface OwnData {
   readonly entries: readonly ConfigEntry[]
   readonly policies: readonly ACLPolicy[]
   readonly roles: readonly ACLRole[]
-  /** Those that grant something, but not everything: management tokens do not leave their datacenter. */
+  /** Tokens that grant some permissions. Management tokens are excluded and never leave their datacenter. */
   readonly tokens: readonly ACLToken[]
 }
 
@@ -21,10 +21,10 @@ function grantsPart(token: ACLToken): boolean {
   return [Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies].some((links) => links?.length)
 }
 
-/** Kinds that belong to their datacenter, or that servers make of others. */
+/** Kinds that are local to a datacenter, or that servers derive from other entries. */
 const NOT_OWN: ReadonlySet<string> = new Set(['exported-services', 'bound-api-gateway'])
 
-/** Reads what is here and is neither built in nor of this datacenter alone. */
+/** Reads all objects that are neither built in nor local to this datacenter. */
 export function ownData(tx: ReadTx): OwnData {
   return {
     entries: tx.configEntries.all().filter(({ Kind }) => !NOT_OWN.has(Kind)),
@@ -34,7 +34,7 @@ export function ownData(tx: ReadTx): OwnData {
   }
 }
 
-/** Says how much there is, as "intentions of 2 services, 1 policy"; empty where there is nothing. */
+/** Summarizes the data, for example "2 services with intentions, 1 policy". Empty if there is none. */
 export function amountOf({ entries, policies, roles, tokens }: OwnData): string {
   const intentions = entries.filter(({ Kind }) => Kind === 'service-intentions').length
   const count = (amount: number, one: string, many: string) =>

@@ -1,5 +1,5 @@
 /**
- * Questions about peers, which no datacenter of ours has: an empty answer is the true one.
+ * Cluster peering queries. Hanse does not support peering, so the correct result is always empty.
  */
 import {
   DCSpecificRequest,
@@ -12,9 +12,9 @@ import {
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
 
-const NO_PEERS = 'there are no peers to say anything of'
+const NO_PEERS = 'the result is always empty, because there are no peers'
 
-/** The services that each peer may call. */
+/** Lists the services exported to each peer. */
 export const exportedPeeredServices = readOperation({
   name: 'Internal.ExportedPeeredServices',
   args: DCSpecificRequest,
@@ -24,7 +24,7 @@ export const exportedPeeredServices = readOperation({
   query: () => IndexedExportedServiceList.of({ Services: {} }),
 })
 
-/** The services that one peer may call. */
+/** Lists the services exported to one peer. */
 export const exportedServicesForPeer = readOperation({
   name: 'Internal.ExportedServicesForPeer',
   args: ServiceDumpRequest,
@@ -37,7 +37,7 @@ export const exportedServicesForPeer = readOperation({
   query: () => IndexedServiceList.of({ Services: [] }),
 })
 
-/** The services of peers that sidecars here may call. */
+/** Lists the peered services that local sidecars may call. */
 export const peeredUpstreams = readOperation({
   name: 'Internal.PeeredUpstreams',
   args: PartitionSpecificRequest,

@@ -1,5 +1,5 @@
 /**
- * Status.*: is a server there, who leads, which servers are there.
+ * Status.*: server liveness, the current leader and the list of servers.
  */
 import { DataSet, DCSpecificRequest, Empty, EmptyReadRequest, list, RaftStats, string } from '#codec'
 import { callOperation } from '../operation.ts'
@@ -9,49 +9,49 @@ export const ping = callOperation({
   args: EmptyReadRequest,
   reply: Empty,
   scope: 'here',
-  anyone: 'whether a server is there',
+  anyone: 'reveals only that the server is up',
   run: async () => Empty.of(),
 })
 
-/** "ip:port" of the leader's server port; empty when there is none. */
+/** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
 export const leader = callOperation({
   name: 'Status.Leader',
   args: DCSpecificRequest,
   reply: string,
   scope: 'datacenter',
-  anyone: 'which servers are there, as every client must know',
+  anyone: 'every client needs to know the servers',
   run: async ({ ports }) => ports.leaderAddress(),
 })
 
-/** "ip:port" of every server of the datacenter. */
+/** Returns the "ip:port" of every server in the datacenter. */
 export const peers = callOperation({
   name: 'Status.Peers',
   args: DCSpecificRequest,
   reply: list(string),
   scope: 'datacenter',
-  anyone: 'which servers are there, as every client must know',
+  anyone: 'every client needs to know the servers',
   run: async ({ ports }) => [...ports.peers()],
 })
 
-/** What this server says of its own copy of the data. */
+/** Returns this server's replication progress. */
 export const raftStats = callOperation({
   name: 'Status.RaftStats',
   args: EmptyReadRequest,
   reply: RaftStats,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  anyone: 'how far a server is, as every other one must know',
+  anyone: 'every server needs to know the progress of the other servers',
   run: async ({ ports, state }) =>
     ports.servers?.ownStats() ?? RaftStats.of({ LastContact: '0', LastTerm: 1, LastIndex: state.index }),
 })
 
-/** Which data this server has; without an ID where it has none yet. */
+/** Returns this server's data set. The ID is empty if it has none yet. */
 export const dataSet = callOperation({
   name: 'Hanse.DataSet',
   args: EmptyReadRequest,
   reply: DataSet,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  anyone: 'a random ID, by which servers of one datacenter notice that they do not share their data',
+  anyone: 'a random ID, with which the servers of a datacenter detect that they do not share a store',
   run: async ({ state }) => state.read((tx) => tx.dataSet()).value ?? DataSet.of(),
 })

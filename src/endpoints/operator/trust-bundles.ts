@@ -1,19 +1,20 @@
 /**
- * The roots of peers that may call a service: none, because no datacenter of ours has peers.
+ * Serves the trust bundles of the cluster peers that may call a service. The list is always empty, because Hanse does
+ * not support peering.
  *
- * Consul's client agents ask their servers for them, and give an Envoy that is a mesh gateway no configuration before they
- * have an answer. They ask again as soon as they have one, since other servers answer only when something has changed.
+ * Consul client agents request them from their servers, and do not configure a mesh gateway's Envoy until they get a
+ * response. They repeat the request immediately, because Consul servers block until something changes.
  */
 import { type Clock, sleep } from '#base'
 import type { GrpcCall } from '#net'
 
 export const TRUST_BUNDLES_PATH = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
-/** How long a question that was answered before waits for its next answer. */
+/** Delay before responding to a repeated request. */
 export const REPEATED_MS = 15_000
-/** Questions of one connection that are remembered; then all are forgotten, and answered at once again. */
+/** Requests remembered per connection. At the limit the set is cleared, and requests are served immediately again. */
 const MAX_REMEMBERED = 4096
 
-/** Answers the questions of one connection. */
+/** Serves the trust bundle requests of one connection. */
 export class TrustBundles {
   readonly #clock: Clock
   readonly #answered = new Set<string>()
@@ -22,7 +23,7 @@ export class TrustBundles {
     this.#clock = clock
   }
 
-  /** An empty list, which as a message has no bytes. */
+  /** Responds with an empty list, which encodes as zero bytes. */
   async *serve({ message, signal }: Pick<GrpcCall, 'message' | 'signal'>): AsyncGenerator<Buffer> {
     const question = message.toString('base64')
     if (this.#answered.has(question)) await sleep(this.#clock, REPEATED_MS, signal)

@@ -1,12 +1,12 @@
 /**
- * Internal.EventFire: user events go out.
+ * Internal.EventFire: broadcasts user events over gossip.
  */
 import { aclError } from '#acl'
 import { decodeUserEvent, EventFireRequest, QueryMeta } from '#codec'
 import { endpointError } from '../errors.ts'
 import { callOperation } from '../operation.ts'
 
-/** The name that agents take an event by is in its payload; one that cannot be read has none, and no agent takes it. */
+/** Agents use the event name inside the payload. An undecodable payload has no name, and agents ignore it. */
 function namesWithin(payload: Buffer | null): readonly string[] {
   try {
     return payload === null ? [] : [decodeUserEvent(payload).Name]

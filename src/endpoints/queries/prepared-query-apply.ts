@@ -1,10 +1,11 @@
 /**
- * PreparedQuery.Apply: makes, changes and deletes prepared queries.
+ * PreparedQuery.Apply: creates, updates and deletes prepared queries.
  *
- * A query with a name, and a template, is written with `query:write` on the name. One without is known by its ID alone:
- * who has the ID may change it; it ends with a session, and is made by who may write that.
+ * Named queries and templates require `query:write` on the name. An unnamed query can be changed by any client that
+ * knows its ID. It must be bound to a session, is deleted with that session, and requires write permission on the
+ * session to create.
  *
- * Source: the public reference of /v1/query and its table of rights.
+ * Source: the public reference of /v1/query and its ACL table.
  */
 import { parseDuration, uuid } from '#base'
 import { encode, PreparedQuery, PreparedQueryRequest, string } from '#codec'
@@ -15,9 +16,9 @@ import type { Rights } from '../rights.ts'
 import { isQueryId, MAX_QUERY_NAME } from './query-lookup.ts'
 import { checkTemplate } from './query-template.ts'
 
-/** Largest query, as it is stored. */
+/** Maximum encoded size of a query. */
 export const MAX_QUERY_BYTES = 64 * 1024
-/** What stands for a token that the reader may not see. */
+/** Placeholder for a redacted token. */
 export const HIDDEN_TOKEN = '<hidden>'
 
 function invalid(text: string): Error {
@@ -34,7 +35,7 @@ export const apply = writeOperation({
   reply: string,
   scope: 'datacenter',
   authorize({ Op, Query }, rights) {
-    // Whose query an ID stands for is looked up in the transaction that changes it.
+    // The stored query behind an ID is authorized inside the transaction that changes it.
     if (Op !== 'delete' && Query !== null) requireWrite(rights, Query)
   },
   async run({ state, random, rights }, { Op, Query }) {
@@ -57,7 +58,7 @@ export const apply = writeOperation({
   },
 })
 
-/** A query without a name needs no `query:write`, so whoever binds it to a session must be allowed to write that. */
+/** An unnamed query needs no `query:write`, so binding it to a session requires write permission on that session. */
 function requireSessionWrite(tx: WriteTx, rights: Rights, { Session }: PreparedQuery): void {
   const node = tx.sessions.get(Session)?.Node
   if (node !== undefined) rights.need(rights.allows.sessionWrite(node), 'session:write', node)
@@ -79,11 +80,13 @@ function checkQuery(query: PreparedQuery): void {
   if (isQueryId(Name)) throw bad(`Bad name '${Name}': it looks like the ID of a query`)
   if (Name.length > MAX_QUERY_NAME) throw bad(`Bad name: it has more than ${MAX_QUERY_NAME} characters`)
   if (Token === HIDDEN_TOKEN) {
-    throw bad(`Bad Token '${HIDDEN_TOKEN}': it stands for one that you may not see; give the token itself, or none`)
+    throw bad(
+      `Bad Token '${HIDDEN_TOKEN}': this is the placeholder for a redacted token; provide the actual token, or none`,
+    )
   }
   const isForeign = [Service, ...(Failover.Targets ?? [])].some((each) => each.Peer !== '')
   if (isForeign || Service.SamenessGroup !== '') {
-    throw bad('Cluster peers and sameness groups are not served: name datacenters in Service.Failover')
+    throw bad('Cluster peers and sameness groups are not supported: list datacenters in Service.Failover instead')
   }
   for (const { Partition, Namespace } of [Service, ...(Failover.Targets ?? [])]) {
     if ([Partition, Namespace].some((name) => name !== '' && name !== 'default')) {

@@ -1,8 +1,9 @@
 /**
- * PreparedQuery.Execute and ExecuteRemote: the healthy instances that a query asks for, here or, where there are none, in
- * the first other datacenter that has some.
+ * PreparedQuery.Execute and ExecuteRemote: finds the healthy instances that match a query, failing over to the first
+ * other datacenter that has any.
  *
- * Everyone may execute a query. What is found is seen with the rights of the query's own token, else with the caller's.
+ * Any client may execute a query. Results are filtered by the ACLs of the query's own token, or else of the client's
+ * token.
  *
  * Source: the public reference of /v1/query.
  */
@@ -25,7 +26,7 @@ import { hasMetadata } from '../selection.ts'
 import { visibleInstances } from '../visible.ts'
 import { findQuery } from './query-lookup.ts'
 
-/** How long another datacenter may take before the next one is asked: who asks by DNS waits five seconds for all. */
+/** Timeout per failover datacenter. DNS clients wait only five seconds in total. */
 export const FAILOVER_TIMEOUT_MS = 1_500
 
 const REMOTE: WireCall<PreparedQueryExecuteRemoteRequest, PreparedQueryExecuteResponse> = {
@@ -39,7 +40,7 @@ export const execute = callOperation({
   args: PreparedQueryExecuteRequest,
   reply: PreparedQueryExecuteResponse,
   scope: 'datacenter',
-  anyone: 'what is found is seen with the rights of a token',
+  anyone: 'results are filtered by the ACLs of a token',
   bearer: ({ Token }) => Token,
   async run(context, args) {
     const own = await rightsWhenFresh(context, args)
@@ -55,20 +56,23 @@ export const execute = callOperation({
   },
 })
 
-/** Answers another datacenter, which has no instances of its own and sends its whole query. It does not fail over further. */
+/**
+ * Executes a query that another datacenter sent in full because it has no instances itself. It does not fail over
+ * further.
+ */
 export const executeRemote = callOperation({
   name: REMOTE.name,
   args: PreparedQueryExecuteRemoteRequest,
   reply: PreparedQueryExecuteResponse,
   scope: 'datacenter',
-  anyone: 'what is found is seen with the rights of a token',
+  anyone: 'results are filtered by the ACLs of a token',
   bearer: ({ Query, Token }) => Query.Token || Token,
   async run(context, args) {
     return found(context, args, await rightsWhenFresh(context, args), undefined)
   },
 })
 
-/** Waits until what is here is as fresh as asked for. @returns what the caller may do then */
+/** Waits until local state satisfies the consistency mode. @returns the token's permissions at that point */
 async function rightsWhenFresh(context: CallContext, args: ReadArgs): Promise<Rights> {
   const { state, clock, ports, rights } = context
   const { freshness } = ports
@@ -79,7 +83,7 @@ async function rightsWhenFresh(context: CallContext, args: ReadArgs): Promise<Ri
 
 type QueryToRun = Pick<PreparedQueryExecuteRemoteRequest, 'Query' | 'Limit' | 'Connect' | 'Token'>
 
-/** The instances of this datacenter, in random order, or nearest first. */
+/** Finds the matching instances in this datacenter, shuffled or sorted nearest first. */
 function found(
   context: CallContext,
   { Query, Limit, Connect }: QueryToRun,
@@ -91,7 +95,7 @@ function found(
   const { value, index } = context.state.read((tx) =>
     isConnect ? instancesInMesh(tx, Service.Service) : tx.instances(Service.Service),
   )
-  // A sidecar shows its destination, whatever it is called itself.
+  // A sidecar reveals its destination, so the token must be able to read that service.
   const maySee = !isConnect || rights.allows.serviceRead(Service.Service)
   const seen = maySee ? visibleInstances({ Nodes: value }, rights) : { reply: { Nodes: [] }, filtered: true }
   const fits = seen.reply.Nodes?.filter((instance) => isWanted(instance, Service)) ?? []
@@ -111,7 +115,7 @@ function found(
 }
 
 const nodeOf = ({ Node }: CheckServiceNode): string => Node?.Node ?? ''
-/** Distances may be infinite, and two of these are equal. */
+/** Compares distances, treating two infinite distances as equal. */
 const order = (a: number, b: number): number => (a === b ? 0 : a - b)
 
 function isWanted({ Node, Service, Checks }: CheckServiceNode, query: ServiceQuery): boolean {
@@ -127,7 +131,7 @@ function isWanted({ Node, Service, Checks }: CheckServiceNode, query: ServiceQue
   )
 }
 
-/** All that are wanted, none that begin with `!`; without regard to case. */
+/** Matches tags case-insensitively. A tag prefixed with `!` must be absent. */
 function hasTags(tags: readonly string[] | null, wanted: readonly string[] | null): boolean {
   const present = new Set(tags?.map((tag) => tag.toLowerCase()))
   return (wanted ?? []).every((tag) =>
@@ -135,7 +139,7 @@ function hasTags(tags: readonly string[] | null, wanted: readonly string[] | nul
   )
 }
 
-/** What instances are sorted by: what the caller says, else the query. */
+/** Returns the source for sorting by distance. The request overrides the query's `Near`. */
 function nearTo(
   tx: ReadTx,
   near: string,
@@ -147,7 +151,7 @@ function nearTo(
   return QuerySource.of({ Datacenter: Source.Datacenter || Datacenter, Node })
 }
 
-/** The node that has an address; empty when none has. */
+/** Returns the name of the node with this address, or an empty string. */
 function nodeAt(tx: ReadTx, address: string): string {
   if (address === '') return ''
   const has = (each: { Address: string; TaggedAddresses: Readonly<Record<string, string>> | null }) =>
@@ -155,7 +159,7 @@ function nodeAt(tx: ReadTx, address: string): string {
   return tx.nodes.all().find(has)?.Node ?? ''
 }
 
-/** Each other datacenter once: the nearest, then those that are named; of these only the ones that are known. */
+/** Returns the failover datacenters: the nearest N, then the listed ones, without duplicates or unknown names. */
 function othersOf({ Failover }: ServiceQuery, { router, datacenter }: CallContext): readonly string[] {
   const known = router.datacenters().filter((name) => name !== datacenter)
   const named = [...(Failover.Datacenters ?? []), ...(Failover.Targets ?? []).map((target) => target.Datacenter)]
@@ -163,7 +167,7 @@ function othersOf({ Failover }: ServiceQuery, { router, datacenter }: CallContex
   return [...new Set(wanted)].filter((name) => known.includes(name))
 }
 
-/** The answer of the first other datacenter that has instances; else the last one that said that it has none. */
+/** Returns the reply of the first failover datacenter that has instances, or else the last empty reply. */
 async function elsewhere(
   context: CallContext,
   asked: QueryToRun & ReadArgs,
@@ -191,7 +195,7 @@ async function elsewhere(
       last = reply
     } catch (error) {
       const { ID, Name } = Query
-      context.limitedLog.warn(`failover to ${datacenter}`, 'a datacenter did not answer a prepared query', {
+      context.limitedLog.warn(`failover to ${datacenter}`, 'prepared query failover to a datacenter failed', {
         query: Name || ID,
         datacenter,
         error: messageOf(error),

@@ -1,6 +1,6 @@
 /**
- * PreparedQuery.Get, List and Explain: queries as they were written, and as a name fills them in. The token of a query is
- * shown to those who may write tokens.
+ * PreparedQuery.Get, List and Explain: reads stored queries and rendered templates. A query's token is redacted unless
+ * the client has `acl:write`.
  */
 import {
   DCSpecificRequest,
@@ -21,7 +21,10 @@ function withoutToken(query: PreparedQuery, { allows }: SharedRights): PreparedQ
   return query.Token === '' || allows.aclWrite() ? query : { ...query, Token: HIDDEN_TOKEN }
 }
 
-/** One without a name may be seen by those who know its ID. @throws HanseError PERMISSION_DENIED */
+/**
+ * Requires `query:read` for a named query. An unnamed query is readable by any client that knows its ID. @throws
+ * HanseError PERMISSION_DENIED
+ */
 function requireRead(rights: Rights, query: PreparedQuery | undefined): void {
   if (query && hasName(query)) rights.need(rights.allows.queryRead(query.Name), 'query:read', query.Name)
 }
@@ -61,7 +64,7 @@ export const list = readOperation({
   },
 })
 
-/** What is executed for a name, once a template is filled in. */
+/** Returns the query that would run for a name, with any template rendered. */
 export const explain = readOperation({
   name: 'PreparedQuery.Explain',
   args: PreparedQueryExecuteRequest,

@@ -1,23 +1,22 @@
 /**
- * From an ID or a name to a prepared query: the one with that ID or name, else the template with the longest name that it
- * begins with.
+ * Resolves an ID or name to a prepared query: an exact match, or else the template with the longest matching prefix.
  */
 import type { PreparedQuery } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { renderTemplate } from './query-template.ts'
 
-/** Longest name of a query, and that one is asked for by, in characters: as in DNS. */
+/** Maximum length of a stored or requested query name, in characters, as in DNS. */
 export const MAX_QUERY_NAME = 253
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
-/** Names and IDs are asked for in the same place, so a name may not look like an ID. */
+/** Returns whether the text looks like a query ID. Names share the lookup path with IDs, so they must not. */
 export const isQueryId = (text: string): boolean => UUID.test(text)
 
 /**
- * Finds a prepared query by ID or name, and fills a template in with the name that was asked for.
+ * Finds a prepared query by ID or name, and renders a template with the requested name.
  *
- * @throws HanseError QUERY_NOT_FOUND, INVALID_REQUEST for the ID of a template: there is no name to fill in
+ * @throws HanseError QUERY_NOT_FOUND; INVALID_REQUEST for a template's ID, which provides no name to render
  */
 export function findQuery(tx: ReadTx, idOrName: string): PreparedQuery {
   if (idOrName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide a query ID or name' })
@@ -25,7 +24,7 @@ export function findQuery(tx: ReadTx, idOrName: string): PreparedQuery {
   if (query === undefined) throw endpointError('QUERY_NOT_FOUND', {})
   if (query.Template.Type === '') return query
   if (!isQueryId(idOrName)) return renderTemplate(query, idOrName)
-  throw endpointError('INVALID_REQUEST', { text: 'Cannot use a prepared query template by its ID: ask for a name' })
+  throw endpointError('INVALID_REQUEST', { text: 'Cannot use a prepared query template by its ID: use a name instead' })
 }
 
 function byName(tx: ReadTx, name: string): PreparedQuery | undefined {

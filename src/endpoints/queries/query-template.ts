@@ -1,5 +1,6 @@
 /**
- * Templates of prepared queries: one query for all names that begin alike, filled in with the name that was asked for. Pure.
+ * Prepared query templates: one query serves all names with a given prefix, and is rendered with the requested name.
+ * The functions are pure.
  *
  * Source: the public reference of /v1/query, "Prepared Query Templates".
  */
@@ -7,24 +8,24 @@ import { compileGroups, type Json, type PreparedQuery, RegexProblem, ServiceQuer
 import { endpointError } from '../errors.ts'
 
 export const TEMPLATE_TYPE = 'name_prefix_match'
-/** Most `${…}` of a query: each can put in a whole name. */
+/** Maximum `${…}` expressions per query, since each can expand to a whole name. */
 export const MAX_EXPRESSIONS = 256
-/** `$${` stands for `${`. */
+/** `$${` is the escape for a literal `${`. */
 const EXPRESSION = /\$\$\{|\$\{([^}]*)\}?/g
 const MATCH = /^match\(\s*(\d{1,4})\s*\)$/
 
 interface TemplateMatch {
-  /** As it was asked for. */
+  /** The full requested name. */
   readonly full: string
-  /** The template's own name, as it was asked for. */
+  /** The part of the requested name that matched the template's name. */
   readonly prefix: string
   readonly groups: readonly string[]
 }
 
 /**
- * Checks the template of a prepared query before it is stored.
+ * Validates the template of a prepared query before it is stored.
  *
- * @throws HanseError INVALID_REQUEST for a template that could never be filled in
+ * @throws HanseError INVALID_REQUEST if the template can never be rendered
  */
 export function checkTemplate({ Name, Template, Service }: PreparedQuery): void {
   if (Template.Type === '') {
@@ -44,7 +45,7 @@ function bad(problem: string): Error {
   return endpointError('INVALID_REQUEST', { text: `Invalid prepared query: Bad template: ${problem}` })
 }
 
-/** The query that a template stands for when it is asked for by `name`, which begins with the template's own. */
+/** Renders a template for `name`, which starts with the template's name. */
 export function renderTemplate(query: PreparedQuery, name: string): PreparedQuery {
   const { Regexp, RemoveEmptyTags } = query.Template
   const groups = Regexp === '' ? [] : (groupsOf(Regexp)(name) ?? [])
@@ -54,7 +55,7 @@ export function renderTemplate(query: PreparedQuery, name: string): PreparedQuer
   return { ...query, Service: { ...service, Tags } }
 }
 
-/** The last ones that were compiled: the same templates are asked for again and again. */
+/** Cache of recently compiled patterns, because the same templates are executed repeatedly. */
 const compiled = new Map<string, ReturnType<typeof compileGroups>>()
 const MAX_COMPILED = 64
 
@@ -83,19 +84,19 @@ function meaningOf(expression: string, { full, prefix, groups }: TemplateMatch):
       return prefix
     case 'name.suffix':
       return full.slice(prefix.length)
-    // There are no segments.
+    // Network segments are not supported.
     case 'agent.segment':
       return ''
   }
   const group = MATCH.exec(expression.trim())?.[1]
   if (group === undefined) {
     const known = 'name.full, name.prefix, name.suffix, match(N), agent.segment'
-    throw bad(`"${expression.slice(0, 80)}" is not known; known are ${known}`)
+    throw bad(`unknown expression "${expression.slice(0, 80)}"; supported: ${known}`)
   }
   return groups[Number(group)] ?? ''
 }
 
-/** All texts of the service's part, with their expressions replaced. */
+/** Interpolates the expressions in all strings of the `Service` block. */
 function filledIn(service: ServiceQuery, value: (expression: string) => string): ServiceQuery {
   const fill = (json: Json): Json => {
     if (typeof json === 'string') {

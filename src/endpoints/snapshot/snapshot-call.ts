@@ -1,5 +1,5 @@
 /**
- * A snapshot of another datacenter: asked of one of its servers, through the gateways.
+ * Saves or restores another datacenter's snapshot by streaming to one of its servers through the mesh gateways.
  *
  * Source: docs/protocol/rpc.md §12.
  */
@@ -10,20 +10,21 @@ import { readHeader, writeHeader, writeWithHeader } from '#net'
 import { endpointError } from '../errors.ts'
 import type { Router } from '../ports.ts'
 
-/** A snapshot that another datacenter sends, and the index that it shows. */
+/** A snapshot archive and the index that it was taken at. */
 export interface SavedSnapshot {
   readonly index: number
-  /** To be read to its end, or destroyed. */
+  /** Must be read to the end or destroyed. */
   readonly archive: Readable
 }
 
-/** What other datacenters' texts of missing permission begin with. */
+/** Matches ACL errors from other datacenters. */
 const REFUSED = /^Permission denied|ACL not found/
 
 /**
- * Asks another datacenter to save a snapshot, or to restore `archive`; then what comes back is empty.
+ * Requests a snapshot from another datacenter, or restores `archive` there, in which case the returned archive is
+ * empty.
  *
- * @throws REMOTE_ERROR, REMOTE_REFUSED with that datacenter's text; what Router.open() throws
+ * @throws REMOTE_ERROR, REMOTE_REFUSED with that datacenter's text; errors from Router.open()
  */
 export async function askSnapshot(
   router: Pick<Router, 'open'>,
@@ -36,9 +37,9 @@ export async function askSnapshot(
   stream.on('error', () => {})
   signal?.addEventListener('abort', abort, { once: true })
   if (signal?.aborted) abort()
-  // What goes wrong while the archive is sent is told by the reply, or by its absence.
+  // A failure while sending the archive shows up in the reply, or as a missing reply.
   const asked = encode(SnapshotRequest, request)
-  // Servers of Consul take the end of a request without an archive for the asker leaving, and cut some answers short.
+  // Consul servers treat a half-close after a request without an archive as a disconnect, and truncate some responses.
   const written = archive === undefined ? writeHeader(stream, asked) : writeWithHeader(stream, asked, archive)
   const writing = written.catch((error: unknown) => error)
   try {
@@ -60,7 +61,7 @@ export async function askSnapshot(
   }
 }
 
-/** The reply did not come: why it could not be asked for says more. */
+/** Returns whether the reply never arrived, in which case the write error is more informative. */
 function isSilence(error: unknown): boolean {
   return /stream ended in its first value|premature close|aborted/i.test(messageOf(error))
 }

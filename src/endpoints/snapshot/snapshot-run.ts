@@ -1,13 +1,13 @@
 /**
- * One snapshot that is under way: its records on disk, its place among those at work, and the time it may stand still.
+ * A snapshot operation in progress: its spool file, its concurrency slot and its idle timeout.
  */
 import type { Clock } from '#base'
 import type { Spool } from '#snapshot'
 
-/** A transfer that makes no progress for this long is ended. */
+/** A transfer is aborted after this long without progress. */
 export const IDLE_MS = 60_000
 
-/** A snapshot that is being saved or restored; `end()` has to be called whatever happens. */
+/** A snapshot that is being saved or restored. `end()` must always be called. */
 export class Run {
   readonly spool: Spool
   readonly #onEnd: () => void
@@ -18,17 +18,17 @@ export class Run {
     this.#onEnd = onEnd
   }
 
-  /** Frees the place and the disk space; calling it again does nothing. */
+  /** Releases the slot and the disk space. It is idempotent. */
   readonly end = (): void => {
     if (this.#ended) return
     this.#ended = true
     this.#onEnd()
-    // Nothing can be lost by it: the file has no name, and everything was read or given up.
+    // Ignoring the error loses nothing: the file is unlinked, and its data were read or abandoned.
     this.spool.close().catch(() => {})
   }
 }
 
-/** Passes chunks on, and calls back when one is not brought, or not taken, for too long. */
+/** Passes chunks through, and calls `onIdle` if the producer or the consumer stalls. */
 export async function* watched<T>(clock: Clock, chunks: AsyncIterable<T>, onIdle: () => void): AsyncGenerator<T> {
   let timer = clock.after(IDLE_MS, onIdle)
   try {

@@ -1,5 +1,5 @@
 /**
- * Snapshots for the servers of other datacenters: one stream for each, saved or restored.
+ * Serves snapshot saves and restores to the servers of other datacenters, one per stream.
  *
  * Source: docs/protocol/rpc.md §12.
  */
@@ -11,11 +11,11 @@ import { endpointError } from '../errors.ts'
 import type { SavedSnapshot } from './snapshot-call.ts'
 import type { Snapshots } from './snapshots.ts'
 
-/** Serves one stream of the server port: reads what is asked, does it, answers, ends. Never rejects. */
+/** Serves one snapshot stream on the server port: reads the request, runs it, responds and closes. Never rejects. */
 export async function serveSnapshot(snapshots: Snapshots, stream: Duplex, log: Logger): Promise<void> {
   stream.on('error', () => {})
   const gone = new AbortController()
-  stream.once('close', () => gone.abort(new Error('the asker has gone')))
+  stream.once('close', () => gone.abort(new Error('the client disconnected')))
   try {
     const { header, rest } = await readHeader(stream)
     await answer(snapshots, stream, decode(SnapshotRequest, header), rest, gone.signal)
