@@ -1,5 +1,5 @@
 /**
- * The Kubernetes API of the cluster that this pod runs in, as its ServiceAccount.
+ * In-cluster Kubernetes API client, authenticated as the pod's ServiceAccount.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,10 +7,13 @@ import { environment, formatHostPort, messageOf } from '#base'
 import { kubernetesError } from '../errors.ts'
 import { KubeApi } from './kube-api.ts'
 
-/** Where Kubernetes puts the token and the CA of a pod's ServiceAccount. */
+/** Directory where Kubernetes mounts the ServiceAccount token and CA certificate. */
 export const SERVICE_ACCOUNT_FOLDER = '/var/run/secrets/kubernetes.io/serviceaccount'
 
-/** Makes the client of the Kubernetes API that a pod has. @throws KUBE_NOT_IN_CLUSTER */
+/**
+ * Creates a Kubernetes API client from the pod's environment.
+ * @throws KUBE_NOT_IN_CLUSTER
+ */
 export function inClusterApi(): KubeApi {
   const { KUBERNETES_SERVICE_HOST: host = '', KUBERNETES_SERVICE_PORT: port = '443' } = environment()
   if (host === '') throw kubernetesError('KUBE_NOT_IN_CLUSTER', { reason: 'KUBERNETES_SERVICE_HOST is not set' })

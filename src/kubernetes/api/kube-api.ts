@@ -1,8 +1,8 @@
 /**
- * The Kubernetes API as the controller needs it: read, list, watch, create, apply and delete objects of any resource.
+ * Minimal Kubernetes API client: get, list, watch, create, apply and delete for any resource.
  *
- * Objects travel as JSON; what this program reads of one is declared where it is read. A watch is a stream of lines that
- * ends whenever the server likes: `ObjectCache` goes on from there.
+ * Objects are plain JSON, and each user of the client declares the fields that it reads. A watch is a stream of JSON
+ * lines that the API server may close at any time; `ObjectCache` resumes it.
  *
  * Source: the Kubernetes API concepts, https://kubernetes.io/docs/reference/using-api/api-concepts/
  */
@@ -14,7 +14,7 @@ import { messageOf } from '#base'
 import { kubernetesError } from '../errors.ts'
 import { externalWait } from './progress.ts'
 
-/** A kind of object, as its paths name it. */
+/** Identifies a resource type by group, version and the names used in API paths. */
 export interface Resource {
   /** The API group; empty for the core group. */
   readonly group: string
@@ -24,7 +24,7 @@ export interface Resource {
   readonly namespaced: boolean
 }
 
-/** The metadata that all objects have. */
+/** Metadata common to all objects. */
 export interface ObjectMeta {
   readonly name: string
   readonly namespace?: string
@@ -36,11 +36,11 @@ export interface ObjectMeta {
   readonly finalizers?: readonly string[]
   readonly deletionTimestamp?: string
   readonly creationTimestamp?: string
-  /** Who has written the object. */
+  /** The field managers that have written to the object. */
   readonly managedFields?: readonly { readonly manager?: string }[]
 }
 
-/** Any object; its own fields are declared by who reads them. */
+/** Base type of all Kubernetes objects. */
 export interface KubeObject {
   readonly apiVersion?: string
   readonly kind?: string
@@ -53,46 +53,45 @@ export interface ObjectList<T> {
   readonly items: readonly T[]
 }
 
-/** A change that a watch tells. */
+/** One event of a watch stream. */
 export interface WatchEvent<T> {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR'
   readonly object: T
 }
 
-/** Where the API is, and who asks. */
+/** API server address and credentials. */
 export interface KubeApiOptions {
   /** `https://host:port`. */
   readonly server: string
   readonly caPem: string
-  /** This is asked before each request, because tokens of pods are replaced every hour. */
+  /** Called before each request, because ServiceAccount tokens are rotated every hour. */
   readonly token: () => string
 }
 
-/** Which objects are meant, by their labels and fields. */
+/** Label and field selectors. */
 export interface ListQuery {
   readonly labelSelector?: string
   readonly fieldSelector?: string
 }
 
-/** Which objects a list asks for, and which of them it keeps. */
+/** Selectors and a client-side filter for a list request. */
 export interface ListOptions<T> extends ListQuery {
-  /** Objects that are not kept are let go page by page. */
+  /** Client-side filter, applied page by page so that unwanted objects are not held in memory. */
   readonly isKept?: (object: T) => boolean
   readonly pageObjects?: number
 }
 
 const TIMEOUT_MS = 30_000
-/** How long a watch may say nothing; the server ends each after some minutes, and sends bookmarks every minute. */
+/** Idle timeout of a watch. The API server sends a bookmark every minute and closes each watch after a few minutes. */
 const WATCH_SILENCE_MS = 5 * 60_000
-/** How long the server is asked to keep a watch open, in seconds. */
+/** The `timeoutSeconds` of a watch request. */
 const WATCH_SECONDS = 240
-/** Objects in one page of a list. */
 const PAGE = 500
-/** Kubernetes itself takes no object above 1.5 MiB. */
+/** Kubernetes limits a single object to 1.5 MiB. */
 const MAX_ANSWER_BYTES = 256 * 1024 * 1024
 const FIELD_MANAGER = 'hanse'
 
-/** Reads, watches and writes objects of Kubernetes. */
+/** Reads, watches and writes Kubernetes objects. */
 export class KubeApi {
   readonly server: string
   readonly #options: KubeApiOptions
@@ -105,7 +104,10 @@ export class KubeApi {
     this.#agent = agent
   }
 
-  /** A client on the same connections whose requests fail once the signal is aborted, including those in flight. */
+  /**
+   * Returns a client that shares the connection pool and fails all its requests, including those in flight, once the
+   * signal aborts.
+   */
   until(signal: AbortSignal): KubeApi {
     const scoped = new KubeApi(this.#options, this.#agent)
     scoped.#signal = this.#signal === undefined ? signal : AbortSignal.any([this.#signal, signal])
@@ -116,7 +118,10 @@ export class KubeApi {
     this.#agent.destroy()
   }
 
-  /** The object, or undefined where there is none. @throws KUBE_STATUS, KUBE_UNREACHABLE */
+  /**
+   * Returns the object, or undefined if it does not exist.
+   * @throws KUBE_STATUS, KUBE_UNREACHABLE
+   */
   async get<T extends KubeObject>(resource: Resource, name: string, namespace?: string): Promise<T | undefined> {
     const path = pathOf(resource, namespace, name)
     const { status, text } = await this.#send('GET', path)
@@ -124,7 +129,10 @@ export class KubeApi {
     return parsed<T>('GET', path, status, text)
   }
 
-  /** All objects, page by page, in one list. @throws KUBE_STATUS, KUBE_UNREACHABLE */
+  /**
+   * Lists all objects, following pagination.
+   * @throws KUBE_STATUS, KUBE_UNREACHABLE
+   */
   async list<T extends KubeObject>(
     resource: Resource,
     namespace?: string,
@@ -145,7 +153,7 @@ export class KubeApi {
   }
 
   /**
-   * Changes since a resource version, until the server ends the stream or the signal is aborted.
+   * Yields changes since a resource version until the API server closes the stream or the signal aborts.
    *
    * @throws KUBE_STATUS (410: the version is too old, list again), KUBE_UNREACHABLE
    */
@@ -181,8 +189,8 @@ export class KubeApi {
   }
 
   /**
-   * @param fieldManager - who Kubernetes notes as the writer
-   * @returns undefined where one of this name exists
+   * @param fieldManager - recorded in `managedFields`
+   * @returns undefined if an object with this name already exists
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async create<T extends KubeObject>(
@@ -197,10 +205,10 @@ export class KubeApi {
   }
 
   /**
-   * Replaces an object that is still the one that was read (its `resourceVersion`).
+   * Replaces an object, using its `resourceVersion` for optimistic concurrency.
    *
-   * @param fieldManager - who Kubernetes notes as the writer
-   * @returns undefined where somebody else has changed it meanwhile
+   * @param fieldManager - recorded in `managedFields`
+   * @returns undefined if the object was changed or deleted since it was read
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async replace<T extends KubeObject>(
@@ -215,9 +223,9 @@ export class KubeApi {
   }
 
   /**
-   * Makes the given fields what they are said to be, and leaves all others alone (server-side apply).
+   * Server-side apply: sets the given fields and leaves all others unchanged.
    *
-   * @param subresource - `status`, for what only a controller says
+   * @param subresource - `status` to write the status subresource
    * @throws KUBE_STATUS, KUBE_UNREACHABLE
    */
   async apply<T extends KubeObject>(resource: Resource, object: T, subresource = ''): Promise<T> {
@@ -233,7 +241,10 @@ export class KubeApi {
     return parsed<T>('PATCH', path, status, text)
   }
 
-  /** Changes the given fields; null removes one. @throws KUBE_STATUS, KUBE_UNREACHABLE */
+  /**
+   * Sends a JSON merge patch; null removes a field.
+   * @throws KUBE_STATUS, KUBE_UNREACHABLE
+   */
   async merge<T extends KubeObject>(
     resource: Resource,
     { name, namespace }: Pick<ObjectMeta, 'name' | 'namespace'>,
@@ -245,7 +256,10 @@ export class KubeApi {
     return parsed<T>('PATCH', path, status, text)
   }
 
-  /** @returns whether there was one @throws KUBE_STATUS, KUBE_UNREACHABLE */
+  /**
+   * @returns whether the object existed
+   * @throws KUBE_STATUS, KUBE_UNREACHABLE
+   */
   async remove(resource: Resource, name: string, namespace?: string): Promise<boolean> {
     const path = pathOf(resource, namespace, name)
     const { status, text } = await this.#send('DELETE', path)
@@ -285,7 +299,7 @@ export class KubeApi {
       headers['Content-Length'] = String(Buffer.byteLength(body))
     }
     const signals = [this.#signal, options.signal].filter((each) => each !== undefined)
-    // With a signal that is aborted already Node would still open a connection.
+    // Node would open a connection even if the signal has already aborted.
     for (const each of signals) each.throwIfAborted()
     const request = httpsRequest(
       this.server + path,
@@ -297,7 +311,7 @@ export class KubeApi {
     request.on('close', () => {
       for (const each of signals) each.removeEventListener('abort', abort)
     })
-    request.on('timeout', () => request.destroy(new Error(`no answer in ${options.timeout} ms`)))
+    request.on('timeout', () => request.destroy(new Error(`no response within ${options.timeout} ms`)))
     request.on('error', (error) =>
       reject(kubernetesError('KUBE_UNREACHABLE', { method, path, reason: messageOf(error) }, error)),
     )
@@ -311,13 +325,16 @@ async function textOf(response: IncomingMessage): Promise<string> {
   let length = 0
   for await (const chunk of response) {
     length += chunk.length
-    if (length > MAX_ANSWER_BYTES) throw new Error(`the answer is larger than ${MAX_ANSWER_BYTES} bytes`)
+    if (length > MAX_ANSWER_BYTES) throw new Error(`the response is larger than ${MAX_ANSWER_BYTES} bytes`)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString('utf8')
 }
 
-/** The object of a successful answer; its shape is not checked. @throws KUBE_STATUS */
+/**
+ * Parses the body of a successful response, without schema validation.
+ * @throws KUBE_STATUS
+ */
 function parsed<T>(method: string, path: string, status: number, text: string): T {
   let json: T & { readonly message?: string }
   try {

@@ -1,6 +1,6 @@
 /**
- * The objects of one resource as they are now: listed once, then followed by a watch, and listed again where the watch
- * lost its place.
+ * Informer: a local cache of one resource's objects, kept current by list and watch. It relists (resyncs) when the
+ * watch's resource version has expired.
  */
 import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, untilAborted } from '#base'
 import type { KubeApi, KubeObject, ListOptions, Resource } from './kube-api.ts'
@@ -11,9 +11,9 @@ const GONE = 410
 
 export interface ObjectCacheOptions<T> extends ListOptions<T> {
   readonly resource: Resource
-  /** The only namespace that is looked at; without it all are. */
+  /** Restricts the informer to one namespace; by default it watches all of them. */
   readonly namespace?: string
-  /** Something is other than before; also once after the first list. */
+  /** Called after every change, and after the initial list. */
   readonly onChange: () => void
 }
 
@@ -40,7 +40,7 @@ export class ObjectCache<T extends KubeObject> {
     void this.#follow()
   }
 
-  /** Resolves when the objects that exist are here; rejects with the signal's reason. */
+  /** Resolves once the initial list has been loaded; rejects with the signal's reason. */
   get ready(): Promise<void> {
     return externalWait(this.#ready)
   }
@@ -67,10 +67,10 @@ export class ObjectCache<T extends KubeObject> {
         }
       } catch (error) {
         if (signal.aborted) return
-        // Whatever was missed while the place was lost is found by listing.
+        // 410 Gone: the resource version has expired, so relist to pick up missed changes.
         if (error instanceof HanseError && error.facts['statusCode'] === GONE) version = ''
         else
-          log.warn('objects of Kubernetes are not followed', {
+          log.warn('failed to watch Kubernetes objects', {
             kind: this.#options.resource.kind,
             error: messageOf(error),
           })

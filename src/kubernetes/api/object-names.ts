@@ -1,11 +1,12 @@
 /**
- * Names of the Secrets that a release has: those of Consul's chart, so that documentation, scripts and dashboards find them.
+ * Names of a release's Secrets. They match Consul's Helm chart, so existing documentation, scripts and dashboards still
+ * apply.
  */
 import type { ControllerSettings, SecretKey } from '../controller/settings.ts'
 
 const key = (secretName: string, secretKey: string): SecretKey => ({ secretName, secretKey })
 
-/** What the values name, else the Secret that the controller makes. */
+/** The Secret named in the Helm values, or else the one that the controller generates. */
 const orOwn = (named: SecretKey, own: SecretKey): SecretKey =>
   named.secretName === '' ? own : key(named.secretName, named.secretKey || own.secretKey)
 
@@ -18,11 +19,11 @@ export interface SecretNames {
   readonly replicationToken: SecretKey
   readonly federation: string
   readonly webhookCert: string
-  /** The ServiceAccount token with which servers ask Kubernetes who logs in. */
+  /** The ServiceAccount token that servers use for TokenReview requests during login. */
   readonly authMethod: string
 }
 
-/** Says which Secrets a release has, where the chart does not name others. */
+/** Returns the names of a release's Secrets, with defaults for those that the Helm values do not name. */
 export function secretNames({ name, tls, gossip, acls }: ControllerSettings): SecretNames {
   return {
     caCert: orOwn(tls.caCert, key(`${name}-ca-cert`, 'tls.crt')),

@@ -1,8 +1,8 @@
 /**
- * Distinguishes a reconciler that is stuck from one that waits for the Kubernetes API or the servers.
+ * Distinguishes a stuck reconciler from one that is waiting for the Kubernetes API or the servers.
  *
- * Restarting the controller helps only the first. The clients of both mark their waits with `externalWait()`, and the async
- * context attributes each wait to the run that caused it, so reconcilers need no code for this.
+ * Restarting the controller helps only a stuck reconciler. Both API clients mark their waits with `externalWait()`, and
+ * the async context attributes each wait to the run that caused it, so reconcilers need no code for this.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '#base'
@@ -20,7 +20,7 @@ export class Progress {
     this.#lastMs = clock.nowMs()
   }
 
-  /** For how long the run has had no external wait. */
+  /** Time since the run last waited for an external system; 0 while it is waiting. */
   get stalledMs(): number {
     return this.#waits > 0 ? 0 : this.#clock.nowMs() - this.#lastMs
   }

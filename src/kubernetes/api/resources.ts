@@ -1,5 +1,5 @@
 /**
- * The resources that the controller reads and writes, and what it reads of their objects.
+ * The Kubernetes resources that the controller uses, with types for the fields that it reads.
  */
 import type { KubeObject, Resource } from './kube-api.ts'
 
@@ -61,10 +61,10 @@ export interface Secret extends KubeObject {
   readonly data?: Readonly<Record<string, string>>
 }
 
-/** Selects all Secrets but those in which helm keeps the revisions of releases: these are as large as Kubernetes allows. */
+/** Field selector that excludes Helm's release Secrets, which can be as large as Kubernetes allows. */
 export const NOT_OF_HELM = 'type!=helm.sh/release.v1'
 
-/** A Service, as far as its addresses are looked at. */
+/** The address fields of a Service. */
 export interface Service extends KubeObject {
   readonly spec?: {
     readonly type?: string
@@ -77,7 +77,7 @@ export interface Service extends KubeObject {
   }
 }
 
-/** A pod, as far as its state is looked at. */
+/** The Pod fields needed to determine its state. */
 export interface Pod extends KubeObject {
   readonly spec?: {
     readonly nodeName?: string
@@ -106,7 +106,7 @@ export interface Pod extends KubeObject {
 export const isReady = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
 
-/** Whether its program runs, or has run, with a Secret: without that it could not have begun. */
+/** Whether the pod mounts the Secret and a container has started, which proves that the Secret existed. */
 export const hasStartedWith = (secret: string, { spec, status }: Pod): boolean =>
   spec?.volumes?.some((volume) => volume.secret?.secretName === secret) === true &&
   status?.containerStatuses?.some(({ state, lastState }) => state?.running ?? lastState?.terminated) === true
@@ -121,18 +121,18 @@ export interface Lease extends KubeObject {
   }
 }
 
-/** A moment as Kubernetes writes it: RFC 3339 in whole seconds. */
+/** Formats a Kubernetes timestamp: RFC 3339 in whole seconds. */
 export function kubeTime(wallMs: number): string {
   return new Date(wallMs).toISOString().replace(/\.\d+Z$/, 'Z')
 }
 
-/** A value of a Secret as text; undefined where the key is missing or empty. */
+/** Decodes one value of a Secret; undefined if the key is missing or empty. */
 export function secretValue(secret: Secret | undefined, key: string): string | undefined {
   const value = secret?.data?.[key]
   return value === undefined || value === '' ? undefined : Buffer.from(value, 'base64').toString('utf8')
 }
 
-/** Writes texts as the data of a Secret. */
+/** Base64-encodes strings for the `data` of a Secret. */
 export function secretData(values: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(values).map(([key, text]) => [key, Buffer.from(text).toString('base64')]))
 }

@@ -1,5 +1,5 @@
 /**
- * Whether Gateways of the Kubernetes Gateway API and their routes work, as their status says it.
+ * Reports the health of Gateway API Gateways and HTTPRoutes from their status conditions.
  */
 import type { ControllerSettings } from '../controller/settings.ts'
 import { type Condition, FIELDS_SUPPORTED, GATEWAY_GROUP, type Gateway, type Route } from '../gateway-api/objects.ts'
@@ -12,7 +12,7 @@ interface Status {
   readonly listeners?: readonly { readonly name: string; readonly conditions?: readonly Condition[] }[]
 }
 
-/** Looks at all that are for this release. */
+/** Checks all Gateways and routes that belong to this release. */
 export async function apiGatewayFindings(
   { apiGateways }: Pick<ControllerSettings, 'apiGateways'>,
   tools: ClusterTools,
@@ -31,13 +31,13 @@ function gatewayFinding({ metadata, status }: Gateway): readonly Finding[] {
   const wrong = [
     ...wrongIn(conditions).map((each) => problem(what, each)),
     ...listeners.flatMap((listener) =>
-      // That a listener is not there follows from what else is wrong.
+      // `Programmed` is false only as a consequence of another condition.
       wrongIn(listener.conditions)
         .filter(({ type }) => type !== 'Programmed')
         .map((each) => problem(`${what}, listener ${listener.name}`, each)),
     ),
   ]
-  return wrong.length > 0 ? wrong : [{ level: 'ok', what, text: `takes calls at ${addressIn(status)}` }]
+  return wrong.length > 0 ? wrong : [{ level: 'ok', what, text: `listening on ${addressIn(status)}` }]
 }
 
 const addressIn = (status: object | undefined): string =>

@@ -1,8 +1,9 @@
 /**
- * Makes the DNS of a cluster forward the domain of a datacenter to its servers, so that every pod can resolve its names.
+ * Configures cluster DNS to forward a datacenter's domain to its servers, so that every pod can resolve mesh names.
  *
- * There are three ways: the Corefile of CoreDNS; the ConfigMap `coredns-custom`, where a provider manages the Corefile; and the
- * stub domains of kube-dns. All pods depend on this configuration, so a change that may break it is rejected.
+ * Three setups are supported: the CoreDNS Corefile; the `coredns-custom` ConfigMap, if a cloud provider manages the
+ * Corefile; and kube-dns stub domains. Every pod depends on this configuration, so any change that might break it is
+ * rejected.
  */
 import { messageOf } from '#base'
 import type { Service } from '../api/resources.ts'
@@ -17,11 +18,11 @@ export { corefileWith, corefileWithout, type ForwardedDomain }
 
 const NAMESPACE = 'kube-system'
 const CUSTOM = 'coredns-custom'
-/** The ConfigMap of NodeLocal DNSCache, as the Kubernetes addon and as Kubespray name it. */
+/** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
 const NODE_LOCAL = ['node-local-dns', 'nodelocaldns']
-/** The names that the Service of the cluster's DNS has. */
+/** Common names of the cluster DNS Service. */
 const DNS_SERVICES = ['kube-dns', 'kube-dns-upstream', 'coredns']
-/** On the ConfigMap of kube-dns, whose JSON has no comments: the stub domains that this program has written. */
+/** Annotation on the kube-dns ConfigMap that records the stub domains written by Hanse, since JSON has no comments. */
 const WRITTEN = 'hanse/stub-domains'
 
 type Tools = Pick<ClusterTools, 'get' | 'kubectl'>
@@ -46,7 +47,7 @@ interface Deployment {
 interface File {
   readonly configMap: string
   readonly key: string
-  /** Undefined where the ConfigMap does not exist. */
+  /** Undefined if the ConfigMap does not exist. */
   readonly read: ConfigMap | undefined
 }
 
@@ -64,7 +65,9 @@ async function fileOf(configMap: string, key: string, tools: Tools): Promise<Fil
   return { configMap, key, read: await tools.get<ConfigMap>(['configmap', configMap, '--namespace', NAMESPACE]) }
 }
 
-/** Treats a ConfigMap that the user may not read as absent: access to the one that is edited is enough. */
+/**
+ * Treats a ConfigMap that RBAC forbids reading as absent, so the user only needs access to the ConfigMap being edited.
+ */
 function fileIfAllowed(configMap: string, key: string, tools: Tools): Promise<File> {
   return fileOf(configMap, key, tools).catch((error: unknown) => {
     if (!/\bforbidden\b/i.test(messageOf(error))) throw error
@@ -87,18 +90,20 @@ function withoutBlock(file: File, domain: string): Edit {
   return { ...file, text: text === '' && file.configMap === CUSTOM ? null : text }
 }
 
-/** `serve_stale … verify` is safe from CoreDNS 1.9.3 on. An image without a version in its tag is taken for a recent one. */
+/**
+ * `serve_stale … verify` is safe in CoreDNS 1.9.3 and later. An image whose tag has no version is assumed to be recent.
+ */
 function canVerify(image: string): boolean {
   const [, minor = '99', patch = '0'] = /coredns[^:]*:v?1\.(\d+)\.(\d+)/.exec(image) ?? []
   return Number(minor) > 9 || (Number(minor) === 9 && Number(patch) >= 3)
 }
 
-/** The edits for CoreDNS. A removal comes first, so that CoreDNS never loads the zone twice. */
+/** Computes the CoreDNS edits. The removal comes first, so that CoreDNS never loads the zone twice. */
 async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
   const { domain } = forwarded
   const { custom, imports, isManaged } = await customFileOf(main, domain, tools)
   const [target, other] = isManaged ? [custom, main] : [main, custom]
-  // A user who may edit the ConfigMap need not be allowed to read the Deployment.
+  // A user who can edit the ConfigMap may not have permission to read the Deployment.
   const deployment = await tools
     .get<Deployment>(['deployment', 'coredns', '--namespace', NAMESPACE])
     .catch(() => undefined)
@@ -127,7 +132,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   return [removal, { ...target, text: corefileWith(textOf(target) ?? '', forwarded, context) }]
 }
 
-/** @returns undefined for text that is no JSON object */
+/** @returns undefined if the text is not a JSON object */
 function objectIn(text: string | undefined): Readonly<Record<string, unknown>> | undefined {
   try {
     const value = JSON.parse(text || '{}')
@@ -138,9 +143,10 @@ function objectIn(text: string | undefined): Readonly<Record<string, unknown>> |
 }
 
 /**
- * The stub domains of kube-dns, with that of a domain set apart.
+ * Parses the kube-dns stub domains and separates the entry for `domain` from the rest.
  *
- * @param address - of the release's DNS Service: earlier releases left no annotation, and their entry is known by it alone
+ * @param address - IP of the release's DNS Service. Earlier releases wrote no annotation, so only the IP identifies
+ *   their entry.
  */
 function stubDomainsOf(file: File, domain: string, address: string | undefined) {
   const all = objectIn(textOf(file))
@@ -160,7 +166,7 @@ async function editsFor(forwarded: ForwardedDomain, tools: Tools): Promise<reado
   const file = await fileOf('kube-dns', 'stubDomains', tools)
   if (file.read === undefined) throw kubernetesError('DNS_UNKNOWN', forwarded)
   const stubs = stubDomainsOf(file, domain, address)
-  const reason = 'stubDomains of ConfigMap "kube-dns" is no JSON object'
+  const reason = 'stubDomains in ConfigMap "kube-dns" is not a JSON object'
   if (stubs === undefined) throw kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   if (stubs.isTaken) throw kubernetesError('DNS_TAKEN', { domain })
   if (String(stubs.all[domain]) === address) return []
@@ -174,7 +180,7 @@ async function apply(edits: readonly Edit[], tools: Tools): Promise<boolean> {
   for (const { configMap, key, read, text, annotations } of changes) {
     const own = ['configmap', configMap, '--namespace', NAMESPACE]
     if (read === undefined) await tools.kubectl(['create', ...own])
-    // With the version, the API server rejects the patch if what was checked has changed since.
+    // With `resourceVersion` set, the API server rejects the patch if the ConfigMap has changed since it was validated.
     const metadata = { resourceVersion: read?.metadata?.resourceVersion, annotations }
     await tools.kubectl([
       'patch',
@@ -188,7 +194,7 @@ async function apply(edits: readonly Edit[], tools: Tools): Promise<boolean> {
   return changes.length > 0
 }
 
-/** An upstream of `forward` without the default scheme and port. */
+/** Strips the default scheme and port from a `forward` upstream. */
 const hostOf = (upstream: string): string => upstream.replace(/^(?:dns:\/\/)?(?:\[(.*)\]|([^:]*))(?::53)?$/, '$1$2')
 
 async function clusterIpOf(service: string, tools: Tools): Promise<string | undefined> {
@@ -197,11 +203,12 @@ async function clusterIpOf(service: string, tools: Tools): Promise<string | unde
 }
 
 /**
- * The ConfigMap of a NodeLocal DNSCache that keeps queries for a domain from the datacenter; undefined where none does.
+ * Returns the ConfigMap name of a NodeLocal DNSCache that prevents queries for the domain from reaching the datacenter,
+ * if any.
  *
- * By default the cache sends only the cluster's own zones to the cluster's DNS, and all others to the resolver of the node. It also
- * follows the stub domains of kube-dns. An operator's own rule for the domain is trusted: it may lead through a load balancer or
- * another resolver.
+ * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
+ * It also honors kube-dns stub domains. An operator's own rule for the domain is trusted, because it may point to a
+ * load balancer or another resolver.
  */
 async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
   for (const name of NODE_LOCAL) {
@@ -229,24 +236,24 @@ async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools
 }
 
 /**
- * Makes the cluster's DNS forward a domain, and updates what an earlier release has written.
+ * Configures cluster DNS to forward a domain, and updates the configuration written by an earlier release.
  *
  * @returns whether anything had to be changed
  * @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE, TOOL_FAILED, TOOL_MISSING; DNS_NODE_LOCAL after the change
  */
 export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
   const isChanged = await apply(await editsFor(forwarded, tools), tools)
-  // A user whose rights end at the ConfigMaps of CoreDNS has still configured it.
+  // Ignore errors: the configuration succeeded even if the user can only access the CoreDNS ConfigMaps.
   const configMap = await bypassingCache(forwarded, tools).catch(() => undefined)
   if (configMap !== undefined) throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
   return isChanged
 }
 
 /**
- * Removes what this program has written for a domain, and nothing else.
+ * Removes the configuration that Hanse wrote for a domain, and nothing else.
  *
- * @param address - of the release's DNS Service, where it is known
- * @returns whether there was anything
+ * @param address - IP of the release's DNS Service, if known
+ * @returns whether anything was removed
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function forgetDomain(domain: string, tools: Tools, address?: string): Promise<boolean> {
@@ -262,14 +269,17 @@ export async function forgetDomain(domain: string, tools: Tools, address?: strin
   return apply([{ ...file, text: JSON.stringify(stubs.others), annotations }], tools)
 }
 
-/** Why pods get no answers, or wrong ones, for a domain; undefined where all is well. @throws as forwardDomain() */
+/**
+ * Explains why pods get no DNS answers, or wrong ones, for a domain; undefined if forwarding works.
+ * @throws the same errors as forwardDomain()
+ */
 export async function forwardingProblem(
   forwarded: ForwardedDomain,
   tools: Tools,
 ): Promise<{ readonly text: string; readonly hint: string } | undefined> {
   const { domain, address } = forwarded
   const hint = 'hanse k8s dns'
-  const missing = { text: `the cluster's DNS does not ask the datacenter for names of "${domain}"`, hint }
+  const missing = { text: `cluster DNS does not forward "${domain}" to the datacenter`, hint }
   const edits = await editsFor(forwarded, tools).catch((error: unknown) => {
     if (kubernetesError.is(error, 'DNS_UNKNOWN')) return undefined
     throw error
@@ -286,16 +296,19 @@ export async function forwardingProblem(
   return { text: bypassed.message, hint: bypassed.hint ?? hint }
 }
 
-/** Whether the queries of pods for a domain reach that address, as this release would configure it. @throws as forwardDomain() */
+/**
+ * Whether cluster DNS forwards the domain to the address exactly as this release would configure it.
+ * @throws the same errors as forwardDomain()
+ */
 export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
   return (await forwardingProblem(forwarded, tools)) === undefined
 }
 
 /**
- * Lets the pods of a cluster use the names of a datacenter.
+ * Lets a cluster's pods resolve the DNS names of its datacenter.
  *
- * @param release - which one of the namespace; undefined: the only one
- * @throws RELEASE_UNKNOWN, DNS_OFF; what forwardDomain() throws
+ * @param release - Helm release name; may be undefined if the namespace has only one
+ * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of forwardDomain()
  */
 export async function forwardNames(release: string | undefined, tools: ClusterTools): Promise<ForwardedDomain> {
   const settings = await installedRelease(release, tools)
@@ -304,7 +317,10 @@ export async function forwardNames(release: string | undefined, tools: ClusterTo
   return forwarded
 }
 
-/** Where a datacenter answers questions for names. @throws DNS_OFF, TOOL_FAILED, TOOL_MISSING */
+/**
+ * Returns the datacenter's DNS domain and the cluster IP of its DNS Service.
+ * @throws DNS_OFF, TOOL_FAILED, TOOL_MISSING
+ */
 export async function domainOf({ name, domain }: ControllerSettings, tools: ClusterTools): Promise<ForwardedDomain> {
   const service = await tools.get<Service>(['service', `${name}-dns`])
   const address = service?.spec?.clusterIP

@@ -1,6 +1,6 @@
 /**
- * How a datacenter in Kubernetes stands: its pods, whether a controller works and what it could not make right, config entries
- * that are not in the primary, and what the servers find wrong between datacenters; each with since when, and what to do.
+ * Implements `hanse k8s status`: pod health, controller leadership and reconcile errors, config entries not synced to
+ * the primary, and federation problems reported by the servers. Each problem comes with its start time and a hint.
  */
 import { messageOf } from '#base'
 import { FederationStatus } from '#client'
@@ -24,14 +24,14 @@ interface List<T> {
   readonly items: readonly T[]
 }
 
-/** Older events do not count: the controller repeats those of what is still wrong. */
+/** Older events are ignored, because the controller repeats the event while a problem persists. */
 const RECENT_MS = 2 * REPEAT_AFTER_MS
 
 /**
- * Looks at everything that belongs to a datacenter in a cluster, and says what is wrong with it.
+ * Checks all components of a datacenter in a cluster and returns the findings.
  *
- * @param release - which one of the namespace; undefined: the only one
- * @param options.pods - whether to look at the pods of applications too
+ * @param release - Helm release name; may be undefined if the namespace has only one
+ * @param options.pods - whether to check application pods too
  */
 export async function clusterStatus(
   tools: ClusterTools,
@@ -44,18 +44,18 @@ export async function clusterStatus(
   try {
     installed = await installedReleases(tools, 'here')
   } catch (error) {
-    // Nothing else could be asked either.
-    const hint = 'see that its Kubernetes API runs and can be reached from here: kubectl cluster-info'
+    // All other checks need the Kubernetes API too.
+    const hint = 'check that the Kubernetes API server is running and reachable from here: kubectl cluster-info'
     return [{ level: 'problem', what: `cluster of ${tools.name}`, text: messageOf(error), hint }]
   }
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
   if (settings === undefined || more.length > 0) {
     const names = installed.map((each) => `"${each.release}"`).join(', ')
-    const text = `${names === '' ? 'there is none' : `there is ${names}`} in namespace "${tools.namespace}"`
+    const text = `${names === '' ? 'no release found' : `found ${names}`} in namespace "${tools.namespace}"`
     const hint =
       names === ''
-        ? 'name the namespace with -namespace, or install the chart'
-        : 'name one of them with -release, or another namespace with -namespace'
+        ? 'specify the namespace with -namespace, or install the chart'
+        : 'select a release with -release, or another namespace with -namespace'
     return [{ level: 'problem', what: 'release', text, hint }]
   }
   const [workloads, pods, events] = await Promise.all([
@@ -79,14 +79,14 @@ export async function clusterStatus(
   return merged([...podFindings(workloads, pods, events), ...found.flat()])
 }
 
-/** Whether pods can use the names of the mesh. Who may not read the configuration of the cluster's DNS is not told. */
+/** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */
 async function namesOf(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const forwarded = await domainOf(settings, tools).catch(() => undefined)
   const problem = forwarded && (await forwardingProblem(forwarded, tools).catch(() => undefined))
   return problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]
 }
 
-/** Findings with the same text are one problem, with one remedy. */
+/** Merges findings that have the same text, since they share a cause and a fix. */
 function merged(findings: readonly Finding[]): readonly Finding[] {
   const byText = new Map<string, Finding>()
   for (const finding of findings) {
@@ -97,7 +97,7 @@ function merged(findings: readonly Finding[]): readonly Finding[] {
   return [...byText.values()]
 }
 
-/** Whether a controller works, and what it last reported of each of its duties. */
+/** Checks that the controller has a leader, and collects the latest error of each reconcile task. */
 async function controllerOf(
   { name }: ControllerSettings,
   events: readonly EventObject[],
@@ -117,10 +117,10 @@ async function controllerOf(
     const { duty, ...said } = readMessage(message)
     return [{ level: 'problem', what: duty, ...said, since: firstTimestamp ?? '' }]
   })
-  if (works) return [{ level: 'ok', what, text: `${lease?.holderIdentity} works` }, ...wrong]
+  if (works) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
   const text =
-    'none works: Secrets, certificates, custom resources and addresses of mesh gateways stay as they are, whatever changes'
-  const hint = `kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; it makes up for all changes once it runs`
+    'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
+  const hint = `kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; the controller catches up on all changes once it is running`
   return [{ level: 'problem', what, text, hint, since: since ?? '' }, ...wrong]
 }
 
@@ -131,23 +131,30 @@ async function entriesOf(tools: ClusterTools): Promise<readonly Finding[]> {
     const synced = status?.conditions?.find(({ type }) => type === 'Synced')
     if (synced?.status === 'True' && metadata.deletionTimestamp === undefined) return []
     const what = `${kind} ${metadata.namespace}/${metadata.name}`
-    const text = synced?.message || 'the controller has not looked at it yet'
+    const text = synced?.message || 'not yet reconciled by the controller'
     return [{ level: 'problem', what, text, since: synced?.lastTransitionTime ?? metadata.creationTimestamp ?? '' }]
   })
   return wrong.length > 0 || objects.length === 0
     ? wrong
-    : [{ level: 'ok', what: 'config entries', text: `all ${objects.length} are in the primary` }]
+    : [{ level: 'ok', what: 'config entries', text: `all ${objects.length} are synced to the primary` }]
 }
 
-/** What `hanse federation status` finds, asked on a server with the token that manages this datacenter. */
+/** Runs `hanse federation status` in a server pod with this datacenter's management token. */
 async function federationOf(
   settings: ControllerSettings,
   server: Pod | undefined,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
   if (server === undefined) {
-    const hint = 'see what keeps their pods from being ready'
-    return [{ level: 'problem', what: 'servers', text: 'none is ready: nothing can be read or written here', hint }]
+    const hint = 'check why the server pods are not ready'
+    return [
+      {
+        level: 'problem',
+        what: 'servers',
+        text: 'no server is ready: this datacenter cannot serve reads or writes',
+        hint,
+      },
+    ]
   }
   const answer = await askServer('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return [answer]
@@ -164,7 +171,7 @@ async function federationOf(
       const what = `datacenter ${Name}`
       if (State === 'ok' && own.length === 0) return [{ level: 'ok', what, text: State }]
       const wrong = own.length > 0 ? own.map((each) => found(what, each)) : [found(what, { Message: State, Hint: '' })]
-      // The servers know since when the datacenter is not ok, but not since when each problem exists.
+      // The servers record when the datacenter became unhealthy, but not when each problem began.
       return State === 'ok' ? wrong : wrong.map((each) => ({ ...each, since: Since }))
     }),
   ]

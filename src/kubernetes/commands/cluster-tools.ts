@@ -1,7 +1,7 @@
 /**
- * kubectl and helm of whoever runs a command, for one cluster: with their kubeconfig, however it logs in.
+ * Runs the user's own kubectl and helm against one cluster, so any kubeconfig authentication method works.
  *
- * What is secret goes through standard input and output, never through arguments or files.
+ * Secrets are passed through stdin and stdout, never through arguments or files.
  */
 import { spawn } from 'node:child_process'
 import { environment } from '#base'
@@ -11,12 +11,12 @@ import { kubernetesError } from '../errors.ts'
 const TIMEOUT_MS = 120_000
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024
 
-/** Which cluster and which namespace is worked on. */
+/** The target cluster and namespace. */
 export interface ClusterOptions {
-  /** Name of the context in the kubeconfig; undefined: the current one. */
+  /** The kubeconfig context; undefined selects the current context. */
   readonly context: string | undefined
   readonly namespace: string
-  /** Ends the programs that run. */
+  /** Terminates running child processes. */
   readonly signal: AbortSignal
 }
 
@@ -37,29 +37,38 @@ export class ClusterTools {
     this.signal = signal
   }
 
-  /** How the cluster is called in messages. */
+  /** The cluster's name in messages. */
   get name(): string {
     return this.context ?? 'the current context'
   }
 
-  /** The flags of kubectl for this cluster and namespace, also for a command that somebody is to type. */
+  /** The kubectl flags that select this cluster and namespace. Also used in commands suggested to the user. */
   get flags(): readonly string[] {
     const context = this.context === undefined ? [] : ['--context', this.context]
     return [...context, '--namespace', this.namespace]
   }
 
-  /** The output of kubectl in the namespace. @throws TOOL_FAILED, TOOL_MISSING */
+  /**
+   * Runs kubectl in the namespace and returns its stdout.
+   * @throws TOOL_FAILED, TOOL_MISSING
+   */
   kubectl(args: readonly string[], options?: RunOptions): Promise<string> {
     return this.#run('kubectl', [...this.flags, ...args], options)
   }
 
-  /** The output of helm in the namespace. @throws TOOL_FAILED, TOOL_MISSING */
+  /**
+   * Runs helm in the namespace and returns its stdout.
+   * @throws TOOL_FAILED, TOOL_MISSING
+   */
   helm(args: readonly string[], options?: RunOptions): Promise<string> {
     const context = this.context === undefined ? [] : ['--kube-context', this.context]
     return this.#run('helm', [...args, ...context, '--namespace', this.namespace], options)
   }
 
-  /** The JSON that kubectl shows of an object or a list; undefined where there is none. @throws TOOL_FAILED, TOOL_MISSING */
+  /**
+   * Runs `kubectl get` and parses its JSON output; undefined if the object does not exist.
+   * @throws TOOL_FAILED, TOOL_MISSING
+   */
   async get<T>(args: readonly string[]): Promise<T | undefined> {
     const text = await this.kubectl(['get', ...args, '--output', 'json', '--ignore-not-found'])
     return text.trim() === '' ? undefined : JSON.parse(text)
@@ -84,14 +93,14 @@ export class ClusterTools {
     child.stdout.on('data', keep(output))
     child.stderr.on('data', keep(errors))
     child.stdin.on('error', () => {
-      // It has ended without reading: its exit says why.
+      // The process exited without reading stdin; its exit status reports the cause.
     })
     child.stdin.end(input)
-    // Flags before the command name the cluster.
+    // Skip the cluster flags that precede the subcommand.
     const command =
       args.find((arg, at) => !arg.startsWith('-') && !/^--(?:context|namespace)$/.test(args[at - 1] ?? '')) ?? ''
     child.on('error', (error: NodeJS.ErrnoException) => {
-      // A program that was told to end may still tidy up: another one may begin only after 'close'.
+      // A killed process may still be cleaning up, so wait for 'close' before another can start.
       if (child.pid !== undefined) return
       if (error.code === 'ENOENT') reject(kubernetesError('TOOL_MISSING', { program }, error))
       else reject(kubernetesError('TOOL_FAILED', { program, command, reason: error.message }, error))
@@ -99,8 +108,8 @@ export class ClusterTools {
     child.on('close', (code, killed) => {
       if (code === 0) return resolve(Buffer.concat(output).toString('utf8'))
       if (this.signal.aborted) return reject(this.signal.reason)
-      const said = Buffer.concat(errors).toString('utf8').trim() || `it ended with ${code ?? killed}`
-      const reason = timeout.aborted ? `it was not done after ${timeoutMs / 1_000} s` : said
+      const said = Buffer.concat(errors).toString('utf8').trim() || `exited with ${code ?? killed}`
+      const reason = timeout.aborted ? `timed out after ${timeoutMs / 1_000} s` : said
       reject(kubernetesError('TOOL_FAILED', { program, command, reason }))
     })
     return promise

@@ -1,16 +1,16 @@
 /**
- * The server block that makes CoreDNS forward a domain to a datacenter: added to a Corefile, and removed from it. Pure.
+ * Adds and removes the Corefile server block that makes CoreDNS forward a domain to a datacenter. No I/O.
  *
  * Source: https://coredns.io/plugins/cache/
  */
 import { kubernetesError } from '../errors.ts'
 import { argumentsOf, blockFor, parseCorefile, type ServerBlock, zoneOf } from './corefile.ts'
 
-/** For how long an answer is cached, and for how long it is served while no server responds. */
+/** How long a DNS answer is cached, and how long it is served stale while no server responds. */
 const FRESH_SECONDS = 10
 const STALE = '24h'
 
-/** A domain, and the address of the DNS Service that answers for it. */
+/** A domain and the IP of the DNS Service that serves it. */
 export interface ForwardedDomain {
   readonly domain: string
   readonly address: string
@@ -18,7 +18,7 @@ export interface ForwardedDomain {
 
 /** The rest of the CoreDNS installation that a file belongs to. */
 export interface CoreDnsContext {
-  /** Where the file is, for messages. */
+  /** Name of the ConfigMap that holds the file, for error messages. */
   readonly configMap?: string
   /** The blocks of the other files that CoreDNS loads. */
   readonly otherBlocks?: readonly ServerBlock[]
@@ -29,7 +29,10 @@ export interface CoreDnsContext {
 const markOf = (domain: string): string => `# hanse: names of "${domain}"`
 const endOf = (domain: string): string => `# hanse: end of "${domain}"`
 
-/** The block listens where the root zone does: queries arrive only there, and CoreDNS may have no right to bind port 53. */
+/**
+ * Uses the root zone's port and bind address: queries arrive only there, and CoreDNS may lack the privilege to bind
+ * port 53.
+ */
 function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly ServerBlock[], canVerify: boolean): string {
   const isRoot = (key: string) => /^(?:dns:\/\/)?\.(?::|$)/.test(key)
   const root = blocks.find(({ keys }) => keys.some(isRoot))
@@ -45,7 +48,7 @@ function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly Serv
   return `${markOf(domain)}\n${domain}${port} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n${endOf(domain)}\n`
 }
 
-/** A Corefile without the block that this program has written for a domain. Anything else between the marks stays. */
+/** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
 export function corefileWithout(corefile: string, domain: string): string {
   const isOurs = ({ keys, start }: ServerBlock) =>
     keys.every((key) => zoneOf(key) === zoneOf(domain)) && corefile.slice(0, start).trimEnd().endsWith(markOf(domain))
@@ -58,18 +61,21 @@ export function corefileWithout(corefile: string, domain: string): string {
     .join('')
 }
 
-/** A Corefile that forwards a domain. @throws DNS_TAKEN where another block has the domain; DNS_UNSAFE */
+/**
+ * Returns the Corefile with a server block that forwards the domain.
+ * @throws DNS_TAKEN if another block serves the domain; DNS_UNSAFE
+ */
 export function corefileWith(corefile: string, forwarded: ForwardedDomain, context: CoreDnsContext = {}): string {
   const { configMap = 'coredns', otherBlocks = [], canVerify = true } = context
   const { domain } = forwarded
   const unsafe = (reason: string) => kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   if (!/^(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?$/.test(domain) || domain.length > 253)
-    throw unsafe('the domain is no DNS name')
+    throw unsafe('the domain is not a valid DNS name')
   const others = corefileWithout(corefile, domain)
   const parsed = parseCorefile(others)
   if (parsed === undefined) throw unsafe(`ConfigMap "${configMap}" has missing or unbalanced braces`)
   const blocks = [...parsed.blocks, ...otherBlocks]
-  // A block for the cluster's own domain would take all of its names away.
+  // A block for the cluster domain would shadow every Kubernetes name.
   const isClusterDomain = blocks.some((block) => argumentsOf('kubernetes', block)?.map(zoneOf).includes(zoneOf(domain)))
   if (isClusterDomain || blockFor(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
   const block = serverBlock(forwarded, blocks, canVerify)

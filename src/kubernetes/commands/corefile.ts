@@ -1,5 +1,6 @@
 /**
- * Parses a Corefile as far as is needed to add a server block that CoreDNS accepts: its top-level blocks and imports. Pure.
+ * Partial Corefile parser: reads the top-level blocks and imports, which is enough to add a server block safely. No
+ * I/O.
  *
  * Source: https://coredns.io/manual/configuration/
  */
@@ -21,10 +22,13 @@ export interface Corefile {
   readonly imports: readonly string[]
 }
 
-/** A comment, a quoted word, a word, or the end of a line. A brace counts only as a word of its own, so `{$PORT}` is none. */
+/**
+ * Matches a comment, a quoted word, a word or a newline. Only a standalone brace opens or closes a block, so `{$PORT}`
+ * does not.
+ */
 const TOKEN = /#[^\n]*|"(?:\\[\s\S]|[^"\\])*"|[^\s#]+|\n/g
 
-/** @returns undefined where braces are unbalanced or missing, so that appending a block would break the file */
+/** @returns undefined if braces are unbalanced or missing, in which case appending a block would break the file */
 export function parseCorefile(text: string): Corefile | undefined {
   const blocks: ServerBlock[] = []
   const imports: string[] = []
@@ -58,7 +62,10 @@ export function parseCorefile(text: string): Corefile | undefined {
   return depth === 0 && keys.length === 0 ? { blocks, imports } : undefined
 }
 
-/** The zone of a key or a domain, as CoreDNS compares it: `dns://Consul.:53` is `consul`, and the root is empty. */
+/**
+ * Normalizes a block key or domain to its zone as CoreDNS does: `dns://Consul.:53` becomes `consul`, and the root zone
+ * is empty.
+ */
 export const zoneOf = (key: string): string =>
   key
     .replace(/^\w+:\/\//, '')
@@ -69,11 +76,11 @@ export const zoneOf = (key: string): string =>
 export const blockFor = (zone: string, blocks: readonly ServerBlock[]): ServerBlock | undefined =>
   blocks.find(({ keys }) => keys.some((key) => zoneOf(key) === zoneOf(zone)))
 
-/** The arguments of a plugin in a block; undefined where the block does not use it. */
+/** The arguments of a plugin in a block; undefined if the block does not use the plugin. */
 export const argumentsOf = (plugin: string, block: ServerBlock | undefined): readonly string[] | undefined =>
   block?.directives.find(([name]) => name === plugin)?.slice(1)
 
-/** Whether an `import` pattern matches a file name, in whatever folder. */
+/** Whether an `import` pattern matches a file name, ignoring the directory. */
 export function matchesFile(pattern: string, file: string): boolean {
   const name = pattern.slice(pattern.lastIndexOf('/') + 1).replace(/[.+^${}()|[\]\\]/g, '\\$&')
   return new RegExp(`^${name.replaceAll('*', '.*').replaceAll('?', '.')}$`).test(file)

@@ -1,8 +1,8 @@
 /**
- * Federates two clusters in one go: what docs/kubernetes.md does step by step.
+ * Implements `hanse k8s federate`, which automates the manual federation steps in docs/kubernetes.md.
  *
- * Each step looks first whether it is done, so that a run that broke off goes on where it was. The federation secret goes
- * from one cluster to the other through memory only.
+ * Every step is idempotent, so an interrupted run can be repeated. The federation secret is copied between the clusters
+ * in memory only.
  */
 import { Backoff, type Clock, HanseError, messageOf, type Random, sleep } from '#base'
 import { parseFederationSecret, renderFederationSecret } from '#federation'
@@ -18,17 +18,17 @@ import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 const STEP_SECONDS = 300
 const LOOK = { minMs: 250, maxMs: 2_000 }
 
-/** One of the two clusters that become a federation. */
+/** One of the two clusters to federate. */
 export interface Side {
   readonly tools: ClusterTools
   readonly datacenter: string
-  /** Files with further values, which win over those of the release and those made here. */
+  /** Additional values files. They override both the release's values and the generated ones. */
   readonly valuesFiles: readonly string[]
-  /** Single values, as helm's --set takes them. */
+  /** Individual values in Helm's --set syntax. */
   readonly set: readonly string[]
 }
 
-/** The clusters, and the chart that is installed in both. */
+/** The two clusters and the chart to install in both. */
 export interface FederateOptions {
   readonly primary: Side
   readonly secondary: Side
@@ -40,12 +40,13 @@ export interface FederateDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly signal: AbortSignal
-  /** Tells each step, and why it is made. */
+  /** Prints each step and its purpose. */
   readonly print: (line: string) => void
 }
 
 /**
- * Installs the primary and the secondary, or upgrades them with the values that they have, and passes the federation secret on.
+ * Installs the primary and the secondary, or upgrades them with their existing values, and copies the federation
+ * secret.
  *
  * @throws CLUSTERS_UNFIT, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
@@ -54,54 +55,55 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const { print } = dependencies
   const until = (what: string, look: () => Promise<void>) => waitFor(what, look, dependencies)
 
-  print('Both clusters are looked at before anything is installed')
+  print('Running preflight checks on both clusters')
   const apiUrl = await refuseUnfit(options)
-  print(`1. "${primary.datacenter}" in ${primary.tools.name}: the primary, which has the certificate authority`)
+  print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
   const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter)
   const primarySettings = await install(primary, options, ofPrimary, dependencies)
   const secretName = secretNames(primarySettings).federation
-  print(
-    '2. Its federation secret: all that the other cluster needs, there as soon as its mesh gateways have an address',
-  )
+  print('2. Waiting for the federation secret, which is created once the mesh gateways have an address')
   const read = () => primary.tools.kubectl(['get', 'secret', secretName, '--output', 'yaml'])
   await until('the federation secret', async () => void (await read()))
-  print('3. Calls between datacenters go through the mesh gateways: ProxyDefaults "global"')
-  await until('ProxyDefaults to be taken', () => applyProxyDefaults(primary.tools))
+  print('3. Routing cross-datacenter traffic through the mesh gateways: ProxyDefaults "global"')
+  await until('ProxyDefaults to be accepted', () => applyProxyDefaults(primary.tools))
 
-  print(`4. The secret to ${secondary.tools.name}`)
+  print(`4. Copying the federation secret to ${secondary.tools.name}`)
   const { namespace } = secondary.tools
   await makeNamespace(secondary.tools)
   const secret = parseFederationSecret(await read(), `Secret ${secretName}`)
   const manifest = renderFederationSecret(secret, secretName, namespace)
   await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
-  // Read anew, since minutes may have passed; and before install(), which may delete the only record of them.
+  // Read the values again, since minutes may have passed. Do it before install(), which may delete the only record of
+  // them.
   const present = await valuesOfRelease(options.release, secondary.tools)
-  print(`5. "${secondary.datacenter}" in ${secondary.tools.name}; the primary asks ${apiUrl} who logs in there`)
-  if (hasOwnKeys(present))
-    print('   From now on it has the authority and the gossip key of the primary, as all datacenters do')
+  print(
+    `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary verifies its logins at ${apiUrl}`,
+  )
+  if (hasOwnKeys(present)) print("   Its CA and gossip key are replaced by the primary's, which all datacenters share")
   const values = secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })
   const secondarySettings = await install(secondary, options, values, dependencies)
 
-  print('6. Each datacenter reads the services of the other')
+  print("6. Verifying that each datacenter can list the other's services")
   await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
     reads(primary.tools, primarySettings, secondary.datacenter),
   )
   await until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () =>
     reads(secondary.tools, secondarySettings, primary.datacenter),
   )
-  print('7. The DNS of both clusters asks their datacenter for its names, such as api.virtual.dc2.consul')
+  print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
   for (const { tools } of [primary, secondary]) {
-    // Calls by other ways work without it.
+    // Not fatal: upstreams that do not use DNS still work.
     await forwardNames(options.release, tools).catch((error: unknown) => print(`   ${tools.name}: ${messageOf(error)}`))
   }
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
 
 /**
- * Finds what would end this halfway: values that the chart refuses, two datacenters of one name, objects of another release.
+ * Finds problems that would make federation fail halfway: values that the chart rejects, duplicate datacenter names,
+ * and objects owned by another release.
  *
- * @returns the URL of the secondary's API, which the primary asks who logs in there
- * @throws CLUSTERS_UNFIT with all of it
+ * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins
+ * @throws CLUSTERS_UNFIT, listing all problems
  */
 async function refuseUnfit({ primary, secondary, release, chart }: FederateOptions): Promise<string> {
   const problems: string[] = []
@@ -133,7 +135,7 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
-    // The secret does not exist yet: what counts here is which values it will have.
+    // The secret does not exist yet. Only the set of keys that it will have matters here.
     const secret = {
       caCert: '',
       caKey: '',
@@ -145,20 +147,30 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
     const other = await look(secondary, (present) => secondaryValues(present, joining))
     if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
       const hint =
-        'give the primary a gossip key first, or take global.gossipEncryption out of the values of the secondary'
-      problems.push(`${secondary.tools.name}: gossip: it is encrypted here, and not in the primary\n  hint: ${hint}`)
+        "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
+      problems.push(
+        `${secondary.tools.name}: gossip: encryption is enabled here but not in the primary\n  hint: ${hint}`,
+      )
     }
   }
   if (problems.length > 0) throw kubernetesError('CLUSTERS_UNFIT', { problems })
   return apiUrl
 }
 
-/** What helm says while another one works on the release: that may have outlived a run of this command that was killed. */
+/**
+ * Helm's errors for a release that another Helm process has locked. That process may have outlived a killed run of this
+ * command.
+ */
 const IS_BUSY = /another operation .* is in progress|release: already exists/
-/** How long the other helm may go on. Helm waits for no pod here, and is done in seconds. */
+/**
+ * How long to wait for the other Helm process. Helm does not wait for pods here, so it normally finishes in seconds.
+ */
 const BUSY_SECONDS = 30
 
-/** Installs or upgrades a release. @returns its settings, in which further values may have named it otherwise */
+/**
+ * Installs or upgrades a release.
+ * @returns the release's settings, whose name additional values may have overridden
+ */
 async function install(
   { tools, valuesFiles, set }: Side,
   { release, chart }: FederateOptions,
@@ -172,8 +184,9 @@ async function install(
     await run()
   } catch (error) {
     if (signal.aborted || !IS_BUSY.test(messageOf(error))) throw error
-    print(`   Another helm is at release "${release}", or was killed: it gets ${BUSY_SECONDS} s`)
-    // The Secret in which helm notes a running operation. A killed helm leaves it behind, and every later one refuses to begin.
+    print(`   Release "${release}" is locked by a running or killed helm process; waiting up to ${BUSY_SECONDS} s`)
+    // The Secret in which Helm records a pending operation. A killed Helm process leaves it behind, which blocks all
+    // later operations.
     const record = ['secret', '--selector', `owner=helm,name=${release},status in (${PENDING})`]
     const deadlineMs = clock.nowMs() + BUSY_SECONDS * 1_000
     while (clock.nowMs() < deadlineMs && (await tools.kubectl(['get', ...record, '--output', 'name'])) !== '') {
@@ -210,7 +223,7 @@ async function applyProxyDefaults(tools: ClusterTools): Promise<void> {
 async function reads(tools: ClusterTools, { name }: ControllerSettings, datacenter: string): Promise<void> {
   const exec = ['exec', `statefulset/${name}-server`, '--', 'consul', 'catalog', 'services', '-datacenter', datacenter]
   const services = await tools.kubectl(exec, { timeoutMs: 20_000 })
-  if (!/^consul$/m.test(services)) throw new Error('it shows no services yet')
+  if (!/^consul$/m.test(services)) throw new Error('no services are listed yet')
 }
 
 async function waitFor(what: string, look: () => Promise<void>, dependencies: FederateDependencies): Promise<void> {

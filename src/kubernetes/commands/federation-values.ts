@@ -1,22 +1,22 @@
 /**
- * The values with which `hanse k8s federate` installs or upgrades a release. Pure.
+ * Computes the Helm values with which `hanse k8s federate` installs or upgrades a release. No I/O.
  *
- * Helm forgets each value that an upgrade does not give again, so those of a release that exists are the base, and what federation
- * needs is laid over them.
+ * Helm drops every value that an upgrade does not pass again, so the federation values are merged on top of the
+ * release's existing values.
  */
 import type { FederationSecret } from '#federation'
 import { isValues, type Values } from './releases.ts'
 
-/** What a secondary is told of its federation. */
+/** The inputs that a secondary needs to join a federation. */
 export interface Joining {
   readonly datacenter: string
   readonly secret: FederationSecret
   readonly secretName: string
-  /** The URL of its Kubernetes API, as the kubeconfig has it. */
+  /** The URL of the secondary's Kubernetes API, from the kubeconfig. */
   readonly apiUrl: string
 }
 
-/** As helm does it: later ones win, sections are merged, and lists are replaced. */
+/** Merges like Helm: later layers win, maps are merged and lists are replaced. */
 function merged(...layers: readonly Values[]): Values {
   const all = new Map<string, unknown>()
   for (const [key, value] of layers.flatMap((layer) => Object.entries(layer))) {
@@ -29,7 +29,7 @@ function merged(...layers: readonly Values[]): Values {
 const at = (values: unknown, path: string): unknown =>
   path.split('.').reduce((section, key) => (isValues(section) ? section[key] : undefined), values)
 
-/** The chart takes text for a switch as well. */
+/** The chart also accepts strings for boolean values. */
 const isOn = (values: unknown, path: string): boolean => String(at(values, path)).trim().toLowerCase() === 'true'
 
 const listAt = (values: unknown, path: string): readonly unknown[] => {
@@ -39,7 +39,10 @@ const listAt = (values: unknown, path: string): readonly unknown[] => {
 
 const isFederated = (present: Values | undefined): boolean => isOn(present, 'global.federation.enabled')
 
-/** What both sides begin with. Only a new release is named: under another name, servers would begin with empty volumes. */
+/**
+ * Values common to both clusters. Only a new release gets a name: renaming an existing one would give its servers empty
+ * volumes.
+ */
 function baseOf(present: Values | undefined, datacenter: string): Values {
   const injection = { connectInject: { enabled: true } }
   const own = present ?? { global: { name: 'consul' } }
@@ -49,7 +52,10 @@ function baseOf(present: Values | undefined, datacenter: string): Values {
   })
 }
 
-/** The values of the primary. @param present - those of its release; undefined where there is none */
+/**
+ * Returns the primary's Helm values.
+ * @param present - the release's current values; undefined if it is not installed
+ */
 export function primaryValues(present: Values | undefined, datacenter: string): Values {
   const needed = { federation: { createFederationSecret: true }, acls: { createReplicationToken: true } }
   const hasKey = Boolean(at(present, 'global.gossipEncryption.secretName'))
@@ -57,11 +63,11 @@ export function primaryValues(present: Values | undefined, datacenter: string): 
     acls: { manageSystemACLs: true },
     ...(hasKey ? {} : { gossipEncryption: { autoGenerate: true } }),
   }
-  // The secondaries that it has already would be cut off by a key or by tokens that they do not have.
+  // Enabling gossip encryption or ACLs now would disconnect existing secondaries, which lack the key and tokens.
   return merged(baseOf(present, datacenter), { global: merged(needed, isFederated(present) ? {} : protection) })
 }
 
-/** Whether a release has an authority or a gossip key that is not of a primary, and that it cannot keep as a secondary. */
+/** Whether a release has its own CA or gossip key, which it must give up to become a secondary. */
 export function hasOwnKeys(present: Values | undefined): boolean {
   const hasKeys =
     isOn(present, 'global.tls.enabled') ||
@@ -72,7 +78,7 @@ export function hasOwnKeys(present: Values | undefined): boolean {
 
 function isSecondary(present: Values | undefined): boolean {
   const named = (path: string) => String(at(present, path) ?? '').toLowerCase()
-  // Without a name of the primary, the chart takes the one in server.extraConfig.
+  // If no primary is named, the chart uses the one in server.extraConfig.
   const primary = named('global.federation.primaryDatacenter')
   if (primary === '') return isFederated(present) && listAt(present, 'server.extraVolumes').some(isFederationVolume)
   return isFederated(present) && primary !== (named('global.datacenter') || 'dc1')
@@ -82,15 +88,16 @@ const isFederationVolume = (volume: unknown): boolean =>
   isOn(volume, 'load') && listAt(volume, 'items').some((item) => at(item, 'key') === 'serverConfigJSON')
 
 /**
- * The values of a secondary. Access control and encrypted gossip are on where the primary has them, which its secret tells.
+ * Returns a secondary's Helm values. ACLs and gossip encryption are enabled if the federation secret shows that the
+ * primary uses them.
  *
- * @param present - those of its release; undefined where there is none
+ * @param present - the release's current values; undefined if it is not installed
  */
 export function secondaryValues(present: Values | undefined, joining: Joining): Values {
   const { datacenter, secret, secretName, apiUrl } = joining
   const volumes = listAt(present, 'server.extraVolumes')
   const replaced = volumes.filter((volume) => isFederationVolume(volume) || at(volume, 'name') === secretName)
-  /** A secondary that has something of the primary in a Secret of its own goes on with that one. */
+  /** An existing secondary that reads this value from a separate Secret continues to use that Secret. */
   const inSecret = (path: string, secretKey: string): Values => {
     const named = at(present, `global.${path}.secretName`)
     const isKept = isSecondary(present) && named && !replaced.some((volume) => at(volume, 'name') === named)
@@ -102,7 +109,7 @@ export function secondaryValues(present: Values | undefined, joining: Joining): 
     federation: {
       primaryDatacenter: secret.serverConfig.primaryDatacenter,
       createFederationSecret: false,
-      // Whoever has named another URL knows better than the kubeconfig how the primary gets there.
+      // Prefer an explicitly configured URL: the primary may not be able to reach the one in the kubeconfig.
       k8sAuthMethodHost: at(present, 'global.federation.k8sAuthMethodHost') || apiUrl,
     },
     acls: {
@@ -116,7 +123,7 @@ export function secondaryValues(present: Values | undefined, joining: Joining): 
       : { gossipEncryption: { autoGenerate: false, ...inSecret('gossipEncryption', 'gossipEncryptionKey') } }),
   }
   const extraVolumes = volumes.filter((volume) => !replaced.includes(volume))
-  // Later files of settings win over earlier ones, so it stays where it was.
+  // Later configuration files override earlier ones, so preserve the volume's position.
   const place = replaced.length === 0 ? 0 : volumes.indexOf(replaced[0])
   extraVolumes.splice(place, 0, { type: 'secret', name: secretName, items, load: true })
   return merged(baseOf(present, datacenter), { global, server: { extraVolumes } })

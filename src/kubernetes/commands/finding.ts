@@ -1,17 +1,17 @@
 /**
- * What `hanse k8s preflight` and `hanse k8s status` say of each thing that they look at.
+ * The result type of the checks in `hanse k8s preflight` and `hanse k8s status`.
  */
 
-/** Something that was looked at, and what was found. */
+/** The result of one check. */
 export interface Finding {
-  /** `warning`: it may be meant so, or cannot be told from here. */
+  /** `warning`: possibly intentional, or impossible to verify from here. */
   readonly level: 'ok' | 'warning' | 'problem'
-  /** What was looked at. */
+  /** The subject of the check. */
   readonly what: string
-  /** What is wrong, or what was found. */
+  /** Description of the result. */
   readonly text: string
-  /** What to do. */
+  /** Suggested fix. */
   readonly hint?: string
-  /** When it began, as Kubernetes and servers write times; empty where that is not known. */
+  /** When the problem began, as an RFC 3339 timestamp; empty if unknown. */
   readonly since?: string
 }

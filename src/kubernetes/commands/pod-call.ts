@@ -1,5 +1,5 @@
 /**
- * Why a pod can or cannot call a service, as the servers know it.
+ * Diagnoses why a pod can or cannot call a service, based on the servers' state.
  */
 import { isReady, type Pod } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
@@ -9,12 +9,12 @@ import type { ClusterTools } from './cluster-tools.ts'
 import { installedRelease } from './releases.ts'
 import { askServer } from './server-questions.ts'
 
-/** A call from a pod. */
+/** Identifies a call from a pod to a service. */
 export interface PodCall {
   /** `name`, in the namespace "default", or `namespace/name`. */
   readonly pod: string
   readonly service: string
-  /** Of the service; undefined: where the pod's upstream leads. */
+  /** The service's datacenter; undefined uses the datacenter of the pod's upstream. */
   readonly datacenter: string | undefined
   readonly release: string | undefined
 }
@@ -23,13 +23,13 @@ interface List<T> {
   readonly items: readonly T[]
 }
 
-/** A word for the shell of a server. */
+/** Quotes an argument for the shell in a server pod. */
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`
 
 /**
- * Asks the servers to follow a call.
+ * Runs `hanse troubleshoot call` in a server pod.
  *
- * @returns what `hanse troubleshoot call -format json` prints
+ * @returns the output of `hanse troubleshoot call -format json`
  * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
  */
 export async function followPodCall(call: PodCall, tools: ClusterTools): Promise<string> {
@@ -43,7 +43,7 @@ export async function followPodCall(call: PodCall, tools: ClusterTools): Promise
   if (source === undefined) throw kubernetesError('POD_UNKNOWN', { pod: `${namespace}/${name}` })
   const selector = ['--selector', `app=consul,component=server,release=${settings.release}`]
   const server = (await tools.get<List<Pod>>(['pods', ...selector]))?.items.find(isReady)
-  if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'none is ready' })
+  if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'no server pod is ready' })
   const target = call.datacenter === undefined ? '' : `-datacenter ${quoted(call.datacenter)}`
   const command = `hanse troubleshoot call -format json ${target} -- ${quoted(source)} ${quoted(call.service)}`
   const answer = await askServer(command, { settings, server }, tools)

@@ -1,8 +1,9 @@
 /**
- * Whether the pods of applications and gateways are in the mesh as they should be: their Envoys follow a server, take what it tells them,
- * and are those that new pods get.
+ * Checks application and gateway pods: each Envoy must be connected to a server, accept its xDS configuration and run
+ * the same image as new pods.
  *
- * An Envoy that is cut off goes on with what it knew: an intention that denies since then is not enforced there.
+ * A disconnected Envoy continues with its last configuration, so it does not enforce deny intentions written since
+ * then.
  */
 import { ProxiesReply, type ProxyStatus } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -15,9 +16,9 @@ import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 import { type AskedServer, askServer } from './server-questions.ts'
 
-/** A pod may take so long until its Envoy has its first configuration. */
+/** Grace period for a new pod's Envoy to receive its first configuration. */
 const YOUNG_MS = 60_000
-const RESTART = 'make its pods anew: kubectl rollout restart, with the name of their Deployment'
+const RESTART = 'recreate the pod: run kubectl rollout restart on its Deployment'
 
 interface MeshPod extends Pod {
   readonly spec?: NonNullable<Pod['spec']> & {
@@ -28,7 +29,10 @@ interface MeshPod extends Pod {
 
 const GATEWAYS = 'component in (mesh-gateway,ingress-gateway,terminating-gateway,api-gateway)'
 
-/** Looks at all injected pods of the cluster, at those that should be and are not, and at the gateways of the release. */
+/**
+ * Checks all injected pods in the cluster, pods that should have been injected but were not, and the release's
+ * gateways.
+ */
 export async function podChecks(asked: AskedServer, tools: ClusterTools, nowMs: number): Promise<readonly Finding[]> {
   const answer = await askServer('hanse connect status -format json', asked, tools)
   if (typeof answer !== 'string') return [answer]
@@ -38,12 +42,12 @@ export async function podChecks(asked: AskedServer, tools: ClusterTools, nowMs: 
   const isInjecting = asked.settings.injection.enabled
   const injected = isInjecting ? await podsOf('--all-namespaces', '--selector', INJECTED_PODS) : []
   const gateways = await podsOf('--selector', `${GATEWAYS},release=${asked.settings.release}`)
-  // What prepares Envoy is not in the pods of built-in gateways, which follow servers in another way.
+  // Built-in gateways have no init container to bootstrap Envoy, and do not use xDS.
   const pods = [...injected, ...gateways.filter(({ spec }) => spec?.initContainers !== undefined)]
   const running = pods.filter(({ status, metadata }) => status?.phase === 'Running' && !metadata.deletionTimestamp)
   const wrong = [
     ...(isInjecting ? await leftOut(asked.settings, tools) : []),
-    // A server that does not answer may be the one that a pod follows.
+    // A pod may be connected to a server that did not respond.
     ...running.flatMap((pod) =>
       findingsOf(pod, proxiesOf(pod, running, Proxies ?? []), (Silent ?? []).length > 0, asked, nowMs),
     ),
@@ -51,11 +55,15 @@ export async function podChecks(asked: AskedServer, tools: ClusterTools, nowMs: 
   const silent = (Silent ?? []).map(
     ({ Node, Reason }): Finding => ({ level: 'problem', what: `server ${Node}`, text: Reason }),
   )
-  const all: Finding = { level: 'ok', what: 'pods in the mesh', text: `all ${running.length} follow a server` }
+  const all: Finding = {
+    level: 'ok',
+    what: 'pods in the mesh',
+    text: `all ${running.length} are connected to a server`,
+  }
   return wrong.length + silent.length > 0 ? [...silent, ...wrong] : [all]
 }
 
-/** The proxies whose IDs begin with the name of a pod, and not with a longer one of another pod. */
+/** The proxies whose IDs start with the pod's name, excluding those that match another pod's longer name. */
 function proxiesOf(
   { metadata: { name, namespace }, spec }: MeshPod,
   pods: readonly MeshPod[],
@@ -81,24 +89,30 @@ function findingsOf(
   const what = nameOf(pod)
   const refused = own
     .flatMap(({ Refusals }) => Refusals ?? [])
-    .map(({ Kind, Reason }): Finding => ({ level: 'problem', what, text: `its Envoy refuses its ${Kind}: ${Reason}` }))
+    .map(
+      ({ Kind, Reason }): Finding => ({ level: 'problem', what, text: `Envoy rejected its ${Kind} (NACK): ${Reason}` }),
+    )
   if (refused.length > 0) return refused
   const isYoung = nowMs - Date.parse(pod.metadata.creationTimestamp ?? '') < YOUNG_MS
   if (own.length === 0 && !mayBeElsewhere && !isYoung) {
-    const text = 'its Envoy follows no server: it goes on with old rules, and new intentions are not enforced there'
+    const text =
+      'Envoy is not connected to any server: it runs with stale configuration and does not enforce new intentions'
     return [{ level: 'problem', what, text, hint: RESTART }]
   }
   const warnings = warningsAbout(pod.metadata.annotations).map((text): Finding => ({ level: 'warning', what, text }))
   const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])]
   const image = containers.find(({ name }) => name.startsWith('envoy-sidecar'))?.image
   if (image === undefined || image === settings.injection.envoyImage) return warnings
-  const text = `its Envoy is ${image}, and new pods get ${settings.injection.envoyImage}`
+  const text = `Envoy runs image ${image}, but new pods get ${settings.injection.envoyImage}`
   return [...warnings, { level: 'warning', what, text, hint: RESTART }]
 }
 
 const nameOf = ({ metadata }: KubeObject): string => `pod ${metadata.namespace}/${metadata.name}`
 
-/** Pods that ask for a sidecar and have none, each with the reason: a restart helps only where the webhook would inject it now. */
+/**
+ * Finds pods that request a sidecar but have none, and reports why. A restart only helps if the webhook would inject
+ * the pod now.
+ */
 async function leftOut(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const annotation = 'consul\\.hashicorp\\.com/connect-inject'
   const fields = '{.metadata.namespace} {.metadata.name} {.spec.hostNetwork} {.metadata.labels.app}'
@@ -111,16 +125,16 @@ async function leftOut(settings: ControllerSettings, tools: ClusterTools): Promi
     const finding = (reason: string, hint: string): Finding => ({
       level: 'problem',
       what: `pod ${namespace}/${name}`,
-      text: `it asks to be in the mesh, ${reason}: it is called and calls without intentions`,
+      text: `requests sidecar injection ${reason}: intentions do not apply to its inbound or outbound traffic`,
       hint,
     })
-    if (hostNetwork === 'true') return finding('but has hostNetwork', 'turn hostNetwork off, or remove the annotation')
+    if (hostNetwork === 'true') return finding('but uses hostNetwork', 'turn hostNetwork off, or remove the annotation')
     if (!mayJoin(namespace, settings.injection)) {
       return finding('but its namespace is excluded', 'see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
     }
     if (namespace === settings.namespace && app === 'consul') {
-      return finding("but has the label of the release's own pods", 'change its label "app", or its namespace')
+      return finding("but has the label of the release's own pods", 'change its "app" label or its namespace')
     }
-    return finding('and was made when nobody injected it', RESTART)
+    return finding('but was created while the injector was unavailable', RESTART)
   })
 }

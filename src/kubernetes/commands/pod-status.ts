@@ -1,11 +1,11 @@
 /**
- * The pods of a release: whether they are ready, and what keeps one from it, in the words of Kubernetes.
+ * Reports whether a release's pods are ready, with the reason that Kubernetes gives for those that are not.
  */
 
 import { isReady, type Pod } from '../api/resources.ts'
 import type { Finding } from './finding.ts'
 
-/** An event that Kubernetes, or the controller, has written about an object. */
+/** A Kubernetes Event. */
 export interface EventObject {
   readonly type: string
   readonly reason?: string
@@ -21,16 +21,16 @@ export interface Workload {
   readonly kind: string
   readonly metadata: { readonly name: string }
   readonly spec: { readonly replicas?: number; readonly selector: { readonly matchLabels?: Labels } }
-  /** On how many nodes a DaemonSet is to have a pod. */
+  /** The number of nodes that should run a DaemonSet's pod. */
   readonly status?: { readonly desiredNumberScheduled?: number }
 }
 
-/** A Secret or a volume is missing; Kubernetes looks for it again after pauses that grow. */
+/** Event prefix for a missing Secret or volume. The kubelet retries the mount with exponential backoff. */
 const NOT_MOUNTED = 'MountVolume'
 
 type Labels = Readonly<Record<string, string>>
 
-/** One finding for each pod, and one for each workload that has fewer than it should have. */
+/** Returns one finding per pod, plus one per workload that has too few pods. */
 export function podFindings(
   workloads: readonly Workload[],
   pods: readonly Pod[],
@@ -42,10 +42,10 @@ export function podFindings(
     const there = pods.filter(({ metadata }) => own.every(([key, value]) => metadata.labels?.[key] === value))
     if (replicas > 0 && there.length >= replicas) return []
     const object = `${kind.toLowerCase()}/${name}`
-    const text = replicas === 0 ? 'it is scaled to 0' : `${there.length} of ${replicas} pods are there`
+    const text = replicas === 0 ? 'scaled to 0' : `${there.length} of ${replicas} pods exist`
     const hint =
       replicas === 0
-        ? `kubectl scale ${object} --replicas=1, or as many as the values say`
+        ? `kubectl scale ${object} --replicas=1, or the replica count in the Helm values`
         : `kubectl describe ${object}`
     return [{ level: 'problem', what: `${kind} ${name}`, text, hint }]
   })
@@ -56,7 +56,7 @@ function podFinding(pod: Pod, events: readonly EventObject[]): Finding {
   const { name, namespace = '', creationTimestamp, deletionTimestamp } = pod.metadata
   const what = `pod ${name}`
   if (isReady(pod)) return { level: 'ok', what, text: 'ready' }
-  if (deletionTimestamp !== undefined) return { level: 'ok', what, text: 'ends' }
+  if (deletionTimestamp !== undefined) return { level: 'ok', what, text: 'terminating' }
   const since = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime ?? creationTimestamp
   const why = reasonOf(pod) ?? lastWarning(name, events)
   return {
@@ -64,19 +64,19 @@ function podFinding(pod: Pod, events: readonly EventObject[]): Finding {
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
     hint: why?.startsWith(NOT_MOUNTED)
-      ? `once that is there, the pod comes up by itself within two minutes; at once after: kubectl delete pod ${name} --namespace ${namespace}`
+      ? `once the Secret or volume exists, the pod starts within two minutes; to start it immediately: kubectl delete pod ${name} --namespace ${namespace}`
       : `kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
     ...(since === undefined ? {} : { since }),
   }
 }
 
-/** The reason that the container itself gives; that it is being created is none. */
+/** The container's waiting reason, ignoring normal startup states. */
 function reasonOf({ status }: Pod): string | undefined {
   for (const { state, lastState } of status?.containerStatuses ?? []) {
     const { reason, message } = state?.waiting ?? {}
     if (reason === undefined || reason === 'ContainerCreating' || reason === 'PodInitializing') continue
     const exit = lastState?.terminated?.exitCode
-    return `${reason}${exit === undefined ? '' : `, it ended with ${exit}`}${message === undefined ? '' : `: ${message}`}`
+    return `${reason}${exit === undefined ? '' : `, exit code ${exit}`}${message === undefined ? '' : `: ${message}`}`
   }
   return undefined
 }

@@ -1,8 +1,8 @@
 /**
- * What would keep a datacenter from working, found before anything is installed or changed.
+ * Preflight checks: finds problems that would break a datacenter before anything is installed or upgraded.
  *
- * What follows from the values alone is the chart's to say (`templates/_validate.tpl`), so it is rendered once; what follows
- * from the cluster is asked here.
+ * The chart validates the values itself (`templates/_validate.tpl`), so it is rendered once. The checks here are those
+ * that depend on the cluster.
  */
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'
@@ -18,22 +18,22 @@ import type { Finding } from './finding.ts'
 import { isInstalled, isOfRelease, type Release, releaseOf } from './releases.ts'
 import { upgradeEffects, upgradeLosses } from './upgrade-effects.ts'
 
-/** What is to be installed, and where. */
+/** The release, chart and values to check. */
 export interface PreflightOptions {
   readonly release: string
   /** Path of the chart. */
   readonly chart: string
-  /** Paths of the values files, in their order. */
+  /** Paths of the values files, in order. */
   readonly valuesFiles: readonly string[]
   /** Values that the files override. */
   readonly values?: object
-  /** Single values, as helm's --set takes them. */
+  /** Individual values in Helm's --set syntax. */
   readonly set?: readonly string[]
 }
 
-/** What an installation would make. */
+/** The result of rendering the chart. */
 export interface Rendered {
-  /** What the controller would be told, which says what datacenter it becomes. */
+  /** The rendered controller settings, which describe the datacenter. */
   readonly settings: ControllerSettings
   readonly objects: readonly KubeObject[]
 }
@@ -51,9 +51,9 @@ const problem = (what: string, text: string, hint?: string): Finding => ({
 const warning = (what: string, text: string, hint: string): Finding => ({ level: 'warning', what, text, hint })
 
 /**
- * Everything that can be said before an installation.
+ * Runs all preflight checks.
  *
- * @param offline - only what needs no cluster
+ * @param offline - skip the checks that need a cluster
  */
 export async function preflight(
   options: PreflightOptions,
@@ -62,7 +62,7 @@ export async function preflight(
 ): Promise<readonly Finding[]> {
   const rendered = await renderedChart(options, tools)
   if ('level' in rendered) return [rendered]
-  const findings: Finding[] = [ok('values', 'the chart takes them')]
+  const findings: Finding[] = [ok('values', 'accepted by the chart')]
   if (offline) return findings
   const { settings } = rendered
   findings.push(...(await clusterFindings(options, rendered, tools)))
@@ -70,7 +70,7 @@ export async function preflight(
   return findings
 }
 
-/** What a cluster says to an installation, or to an upgrade. */
+/** Runs the checks that query the cluster, for an installation or an upgrade. */
 export async function clusterFindings(
   options: PreflightOptions,
   rendered: Rendered,
@@ -93,17 +93,18 @@ const failed =
     problem(`cluster of ${tools.name}`, messageOf(error), error instanceof HanseError ? error.hint : undefined),
   ]
 
-/** The chart's message about values that it refuses, without the text that helm puts around it. */
+/** Extracts the chart's validation message from Helm's error output. */
 const SAID_BY_CHART = /execution error at .*\n\n([\s\S]*?)(?:\n\n|$)/
 
-/** The chart as helm would install it; no cluster is asked. */
+/** Renders the chart with `helm template`, without contacting a cluster. */
 export async function renderedChart(options: PreflightOptions, tools: ClusterTools): Promise<Finding | Rendered> {
   const { release, chart } = options
   const { args, input } = valuesOf(options)
   try {
     const text = await tools.helm(['template', release, chart, `--kube-version=1.${MIN_MINOR}`, ...args], { input })
     return (
-      renderedIn(text) ?? problem('values', `chart "${chart}" is not one of Hanse`, 'name the right one with -chart')
+      renderedIn(text) ??
+      problem('values', `chart "${chart}" is not a Hanse chart`, 'specify the Hanse chart with -chart')
     )
   } catch (error) {
     const said = messageOf(error)
@@ -111,18 +112,18 @@ export async function renderedChart(options: PreflightOptions, tools: ClusterToo
   }
 }
 
-/** The values as helm is given them: by its arguments, and its standard input. */
+/** Converts values to Helm arguments and stdin. */
 export function valuesOf({ valuesFiles, values, set = [] }: Pick<PreflightOptions, 'valuesFiles' | 'values' | 'set'>): {
   readonly args: readonly string[]
   readonly input: string
 } {
   const files = [...(values === undefined ? [] : ['-']), ...valuesFiles].flatMap((file) => ['--values', file])
-  // In JSON all text is quoted: helm would read a bare `no` or `on` as a switch.
+  // JSON quotes every string. In YAML, Helm would read a bare `no` or `on` as a boolean.
   const input = values ? JSON.stringify(values) : ''
   return { args: [...files, ...set.flatMap((value) => ['--set', value])], input }
 }
 
-/** Reads manifests; undefined where they are not those of a release of this chart. */
+/** Parses manifests; undefined if they were not rendered from this chart. */
 function renderedIn(text: string): Rendered | undefined {
   const documents: readonly (KubeObject | null)[] = parseAllDocuments(text).map((document) => document.toJS())
   const objects = documents.filter((object) => object !== null)
@@ -141,7 +142,7 @@ async function versionOf(tools: ClusterTools): Promise<readonly Finding[]> {
   return [ok('Kubernetes', `version ${version}`)]
 }
 
-/** An object that asks for a volume for each of its pods. */
+/** The StatefulSet fields that the checks read. */
 interface StatefulSet extends KubeObject {
   readonly spec: {
     readonly replicas: number
@@ -164,7 +165,11 @@ async function storageOf(objects: readonly KubeObject[], tools: ClusterTools): P
   if (chosen !== undefined) {
     if (names.includes(chosen)) return [ok('storage', `class "${chosen}"`)]
     return [
-      problem('storage', `there is no class "${chosen}"`, `server.storageClass can be ${names.join(', ') || 'none'}`),
+      problem(
+        'storage',
+        `storage class "${chosen}" does not exist`,
+        `available values for server.storageClass: ${names.join(', ') || 'none'}`,
+      ),
     ]
   }
   const standard = classes.find(
@@ -172,11 +177,15 @@ async function storageOf(objects: readonly KubeObject[], tools: ClusterTools): P
   )
   if (standard !== undefined) return [ok('storage', `class "${standard.metadata.name}"`)]
   return [
-    problem('storage', 'the cluster has no default storage class', 'set server.storageClass, or make one the default'),
+    problem(
+      'storage',
+      'the cluster has no default storage class',
+      'set server.storageClass, or mark a storage class as the default',
+    ),
   ]
 }
 
-/** Kinds whose objects belong to the whole cluster and to no namespace. */
+/** Cluster-scoped kinds. */
 const ALL_NAMESPACES = /^(?:ClusterRole|ClusterRoleBinding|CustomResourceDefinition|ValidatingWebhookConfiguration)$/
 
 async function permissionsOf(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
@@ -189,13 +198,11 @@ async function permissionsOf(objects: readonly KubeObject[], tools: ClusterTools
       .catch((error) => messageOf(error))
     if (!answer.trim().startsWith('yes')) refused.push(kind)
   }
-  if (refused.length === 0) return [ok('permissions', `all ${kinds.size} kinds of object may be made`)]
-  return [
-    problem('permissions', `you may not make ${refused.join(', ')}`, 'install as an administrator of the cluster'),
-  ]
+  if (refused.length === 0) return [ok('permissions', `allowed to create all ${kinds.size} object kinds`)]
+  return [problem('permissions', `not allowed to create ${refused.join(', ')}`, 'install as a cluster administrator')]
 }
 
-/** Objects that another release has already: helm would refuse to take them. */
+/** Finds objects owned by another release, which Helm would not adopt. */
 async function ownersOf(
   objects: readonly KubeObject[],
   own: Release,
@@ -212,27 +219,27 @@ async function ownersOf(
     const what = isDefinition ? 'custom resources' : `${object.kind} "${object.metadata.name}"`
     const of = `release "${owner.release}" in namespace "${owner.namespace}"`
     const hint = isDefinition
-      ? `one release of a cluster has them: set controller.enabled to false here, or take the other one away: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
-      : 'give this release a global.name of its own'
-    byOwner.set(`${of} ${hint}`, problem('objects', `${what}: of ${of}`, hint))
+      ? `only one release per cluster can own the CRDs: set controller.enabled to false here, or uninstall the other release: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
+      : 'set a unique global.name for this release'
+    byOwner.set(`${of} ${hint}`, problem('objects', `${what}: owned by ${of}`, hint))
   }
-  return byOwner.size > 0 ? [...byOwner.values()] : [ok('objects', 'none is of another release')]
+  return byOwner.size > 0 ? [...byOwner.values()] : [ok('objects', 'none is owned by another release')]
 }
 
-/** What users notice of an upgrade, where helm has installed the release already; or why it cannot be made. */
+/** For an installed release, reports the user-visible effects of the upgrade, or why it would fail. */
 async function upgradeOf(next: Rendered, options: PreflightOptions, tools: ClusterTools): Promise<readonly Finding[]> {
   const { release, chart } = options
   if (!(await isInstalled(release, tools))) return []
   const { args, input } = valuesOf(options)
   let notes = ''
   try {
-    // The chart looks at the cluster, which it cannot do when it is only rendered.
+    // Use a server-side dry run, because the chart's cluster lookups do not work in `helm template`.
     notes = await tools.helm(['upgrade', release, chart, '--dry-run=server', ...args], { input })
   } catch (error) {
     const refused = SAID_BY_CHART.exec(messageOf(error))?.[1]
     if (refused !== undefined) return [problem('upgrade', refused)]
   }
-  // Helm changes what differs between what it made last and what it makes now.
+  // Helm applies the difference between the previous manifest and the new one.
   const before = renderedIn(await tools.helm(['get', 'manifest', release]))
   const [there, changed] = [before?.objects.find(isStatefulSet), next.objects.find(isStatefulSet)]
   if (before === undefined || there === undefined || changed === undefined) return []
@@ -242,16 +249,16 @@ async function upgradeOf(next: Rendered, options: PreflightOptions, tools: Clust
     { settings: next.settings, servers: changed.spec.replicas },
     restarts,
   )
-  const hint = 'an upgrade keeps only the values that it is given: "helm get values" shows those of the release'
+  const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current ones'
   const losses = upgradeLosses(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
   return [ok('upgrade', text), ...losses, ...withoutEffect(notes)]
 }
 
-/** The values that the notes of a release name as without effect. Helm shows notes only where it asks a cluster. */
+/** Extracts the ignored values listed in the chart's notes. Helm prints notes only when it contacts a cluster. */
 function withoutEffect(notes: string): readonly Finding[] {
   const [, list = ''] = /^These values have no effect:\n((?: {2}- .*\n?)*)/m.exec(notes) ?? []
   return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) =>
-    warning('value without effect', text, 'correct it, or leave it out'),
+    warning('ignored value', text, 'correct or remove the value'),
   )
 }
 
@@ -266,7 +273,7 @@ async function secondaryOf(
   const found = await tools.get<Secret>(['secret', name])
   if (found === undefined) {
     const hint = `export it in the primary and apply it here: kubectl apply --filename ${name}-secret.yaml`
-    return [problem(what, `there is no Secret "${name}" in namespace "${tools.namespace}"`, hint)]
+    return [problem(what, `Secret "${name}" not found in namespace "${tools.namespace}"`, hint)]
   }
   const findings: Finding[] = []
   const expected = expectedOf(settings)
@@ -274,29 +281,29 @@ async function secondaryOf(
   const wrong = secretProblems(secret, expected, clock.wallMs())
   for (const { text, hint } of wrong) findings.push(problem(what, text, hint))
   if (wrong.length === 0) {
-    findings.push(ok(what, `of primary "${secret.serverConfig.primaryDatacenter}", complete`))
+    findings.push(ok(what, `complete, from primary "${secret.serverConfig.primaryDatacenter}"`))
     const answer = await primaryAnswer(secret, expected, { clock, signal: tools.signal })
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'wrong') findings.push(problem(what, answer.text, answer.hint))
-    else if (answer.is === 'right') findings.push(ok('primary', `answers through its mesh gateways: ${gateways}`))
+    else if (answer.is === 'right') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
     else {
       const hint =
-        'the pods of this cluster must reach it; if the gateways have moved, apply the federation secret of the primary again'
-      findings.push(warning('primary', `no answer from here at ${gateways}`, hint))
+        "this cluster's pods must be able to reach the primary; if its gateway addresses have changed, apply its federation secret again"
+      findings.push(warning('primary', `not reachable from this machine at ${gateways}`, hint))
     }
   }
   if (federation.k8sAuthMethodHost !== '') findings.push(await apiUrlOf(federation.k8sAuthMethodHost, tools))
   return findings
 }
 
-/** Whether a URL leads to the API of this very cluster: its certificate is of the cluster's own authority. */
+/** Checks that a URL points to this cluster's API server, by verifying its certificate against the cluster CA. */
 async function apiUrlOf(host: string, tools: ClusterTools): Promise<Finding> {
   const what = 'global.federation.k8sAuthMethodHost'
   interface RootCa {
     readonly data: Readonly<Record<string, string>>
   }
   const ca = (await tools.get<RootCa>(['configmap', 'kube-root-ca.crt', '--namespace', 'kube-system']))?.data['ca.crt']
-  if (ca === undefined) return problem(what, 'the authority of this cluster cannot be read')
+  if (ca === undefined) return problem(what, "failed to read this cluster's CA certificate")
   const url = new URL(host)
   const { promise, resolve, reject } = Promise.withResolvers<void>()
   const socket = connect(
@@ -305,21 +312,24 @@ async function apiUrlOf(host: string, tools: ClusterTools): Promise<Finding> {
       port: Number(url.port || 443),
       ca,
       timeout: CONNECT_MS,
-      // TLS takes no IP address as server name.
+      // SNI does not allow IP addresses.
       ...(isIP(url.hostname) === 0 ? { servername: url.hostname } : {}),
     },
     () => resolve(),
   )
   socket.on('error', reject)
-  socket.on('timeout', () => reject(new Error(`no answer in ${CONNECT_MS / 1_000} s`)))
+  socket.on('timeout', () => reject(new Error(`no response within ${CONNECT_MS / 1_000} s`)))
   try {
     await promise
-    return ok(what, `${host} is the API of this cluster, seen from here; pods of the primary must reach it as well`)
+    return ok(
+      what,
+      `${host} is this cluster's API server when tested from this machine; the primary's pods must be able to reach it too`,
+    )
   } catch (error) {
-    const hint = 'kubectl config view shows the URL; it must be one that the primary reaches'
+    const hint = 'kubectl config view shows the URL; it must be reachable from the primary'
     const isAnother = /CERT|SIGNATURE|ALTNAME/.test(codeOf(error) ?? '')
-    const reason = isAnother ? 'its certificate is of another authority, or for another name' : messageOf(error)
-    return problem(what, `${host} does not answer as the API of this cluster: ${reason}`, hint)
+    const reason = isAnother ? 'its certificate was issued by another CA or for another name' : messageOf(error)
+    return problem(what, `failed to verify ${host} as this cluster's API server: ${reason}`, hint)
   } finally {
     socket.destroy()
   }

@@ -1,5 +1,5 @@
 /**
- * The releases of the chart in a cluster: there may be several, each in a namespace of its own or beside others.
+ * Finds the chart's Helm releases in a cluster. There may be several, in the same or in different namespaces.
  */
 
 import { messageOf } from '#base'
@@ -8,7 +8,7 @@ import { type ConfigMap, type ControllerSettings, settingsIn } from '../controll
 import { kubernetesError } from '../errors.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 
-/** A release, as helm knows it. */
+/** Identifies a Helm release. */
 export interface Release {
   readonly release: string
   readonly namespace: string
@@ -17,7 +17,10 @@ export interface Release {
 export const isOfRelease = (one: Release, other: Release): boolean =>
   one.release === other.release && one.namespace === other.namespace
 
-/** The settings of all releases, in all namespaces or in that of the tools. @throws TOOL_FAILED, TOOL_MISSING */
+/**
+ * Returns the settings of all releases, either cluster-wide or in the namespace of `tools`.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
 export async function installedReleases(
   tools: ClusterTools,
   where: 'everywhere' | 'here' = 'everywhere',
@@ -29,9 +32,9 @@ export async function installedReleases(
 }
 
 /**
- * The settings of the one release that is meant in the namespace of the tools.
+ * Returns the settings of one release in the namespace of `tools`.
  *
- * @param release - undefined: the only one
+ * @param release - Helm release name; may be undefined if the namespace has only one
  * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
  */
 export async function installedRelease(release: string | undefined, tools: ClusterTools): Promise<ControllerSettings> {
@@ -42,24 +45,28 @@ export async function installedRelease(release: string | undefined, tools: Clust
   throw kubernetesError('RELEASE_UNKNOWN', { namespace: tools.namespace, names })
 }
 
-/** Releases in every state but those that a later revision has replaced: `--all` is not there in every version of helm. */
+/** Every release state except superseded. Not all Helm versions support `--all`. */
 const STATES = ['--deployed', '--failed', '--pending', '--uninstalled', '--uninstalling']
 
-/** Whether helm knows a release in the namespace of the tools. @throws TOOL_FAILED, TOOL_MISSING */
+/**
+ * Whether a Helm release exists in the namespace of `tools`.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
 export async function isInstalled(release: string, tools: ClusterTools): Promise<boolean> {
   return (await tools.helm(['list', ...STATES, '--filter', `^${release}$`, '--short'])).trim() !== ''
 }
 
-/** Values of the chart, or a section of them. */
+/** Helm values, or a nested section of them. */
 export type Values = Readonly<Record<string, unknown>>
 
 export const isValues = (value: unknown): value is Values =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 /**
- * The values that the last revision of a release was given, also where that failed or is pending. They may hold secrets.
+ * Returns the user-supplied values of a release's latest revision, even a failed or pending one. They may contain
+ * secrets.
  *
- * @returns undefined only where helm says that there is no such release
+ * @returns undefined only if Helm reports that the release does not exist
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function valuesOfRelease(release: string, tools: ClusterTools): Promise<Values | undefined> {
@@ -71,17 +78,17 @@ export async function valuesOfRelease(release: string, tools: ClusterTools): Pro
     throw error
   }
   try {
-    // Helm prints null for a release that was given none.
+    // Helm prints null for a release without user-supplied values.
     const values: unknown = JSON.parse(text) ?? {}
     if (isValues(values)) return values
   } catch {
-    // What the parser says quotes the text.
+    // Discard the parser's error, which quotes the text and could leak secrets.
   }
-  const reason = `what it shows of release "${release}" are no values`
+  const reason = `the values of release "${release}" are not a JSON object`
   throw kubernetesError('TOOL_FAILED', { program: 'helm', command: 'get', reason })
 }
 
-/** Whose an object is, as helm has noted in it; undefined where another program, or a person, has made it. */
+/** The release that owns an object according to Helm's annotations; undefined if Helm did not create it. */
 export function releaseOf({ metadata }: KubeObject): Release | undefined {
   const { 'meta.helm.sh/release-name': release, 'meta.helm.sh/release-namespace': namespace } =
     metadata.annotations ?? {}

@@ -1,5 +1,5 @@
 /**
- * Takes a release out of a cluster, and says what it leaves: data and keys go only where that is asked for.
+ * Uninstalls a release and reports what remains. Data and keys are deleted only on request.
  */
 
 import { messageOf } from '#base'
@@ -19,24 +19,27 @@ interface List {
   readonly items: readonly KubeObject[]
 }
 
-/** What is removed. */
+/** The release to uninstall, and how much to delete. */
 export interface UninstallOptions {
   readonly release: string
-  /** Whether volumes and Secrets are removed too: the datacenter cannot be brought back then. */
+  /** Also deletes volumes and Secrets, after which the datacenter cannot be restored. */
   readonly deleteData: boolean
   readonly print: (line: string) => void
 }
 
-/** How long pods may take to end, the controller's and then all others, and helm to remove what it has made. */
+/** Timeout for each step: stopping the controller, `helm uninstall`, and termination of the other pods. */
 const END_SECONDS = 60
 
-/** Removes a release, and with `deleteData` its data too. @throws TOOL_FAILED, TOOL_MISSING */
+/**
+ * Uninstalls a release and, with `deleteData`, deletes its data.
+ * @throws TOOL_FAILED, TOOL_MISSING
+ */
 export async function uninstall({ release, deleteData, print }: UninstallOptions, tools: ClusterTools): Promise<void> {
   const byHelm = await isInstalled(release, tools)
   const own = { release, namespace: tools.namespace }
   const releases = await installedReleases(tools)
   const others = releases.filter((each) => !isOfRelease(each, own))
-  // Read before they are gone with the release: they tell which objects are its own.
+  // Read the settings before they are deleted with the release: they identify its objects.
   const settings = releases.find((each) => isOfRelease(each, own))
   const dns = settings && (await domainOf(settings, tools).catch(() => undefined))
   const secrets = await secretsOf(release, settings, others, tools)
@@ -46,18 +49,17 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
   if (!byHelm) print(`No release "${release}" is installed in namespace "${tools.namespace}"`)
   else {
     const args = ['uninstall', release, '--wait', '--timeout', `${END_SECONDS}s`]
-    // Helm also lists what it keeps; all that is left is told below.
+    // Drop Helm's list of retained resources; a complete list is printed below.
     const [said = ''] = (await tools.helm(args)).split('\n').filter((line) => line.includes('uninstalled'))
-    // Helm does not wait for the pods; those of gateways still finish calls.
+    // Helm does not wait for pods, and gateway pods are still draining connections.
     await podsToEnd(`app=consul,release=${release}`, tools)
     print(said)
   }
   if (settings !== undefined && !others.some(({ domain }) => domain === settings.domain)) {
     const changed = await forgetDomain(settings.domain, tools, dns?.address).catch((error: unknown) => messageOf(error))
-    if (changed === true) print(`The cluster's DNS no longer asks for names of "${settings.domain}"`)
-    // Whoever may not look there has not written it either, as a rule.
-    else if (changed !== false)
-      print(`Could not see whether the cluster's DNS asks for "${settings.domain}": ${changed}`)
+    if (changed === true) print(`Cluster DNS no longer forwards "${settings.domain}"`)
+    // Not fatal: a user who cannot read the DNS configuration has usually not changed it either.
+    else if (changed !== false) print(`Failed to check whether cluster DNS forwards "${settings.domain}": ${changed}`)
   }
   const volumes = await namesOf(['persistentvolumeclaims', '--selector', `app=consul,release=${release}`], tools)
   const left = [
@@ -65,20 +67,23 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
     ...volumes.map((name) => `persistentvolumeclaim/${name}`),
     ...secrets.made.map((name) => `secret/${name}`),
   ]
-  if (left.length === 0 && secrets.others.length === 0) return print('Nothing is left')
+  if (left.length === 0 && secrets.others.length === 0) return print('No resources remain')
   if (left.length > 0 && deleteData) {
     await tools.kubectl(['delete', ...left])
     print(`Deleted:\n  ${left.join('\n  ')}`)
   } else if (left.length > 0) {
-    print(`Left, with all data, keys and custom resources; an installation of the same name goes on with them:`)
-    print(`  ${left.join('\n  ')}\nTo delete them as well: the same command with -delete-data`)
+    print(`Retained, with all data, keys and custom resources; a new installation with the same name reuses them:`)
+    print(`  ${left.join('\n  ')}\nTo delete them as well, run the same command with -delete-data`)
   }
   if (secrets.others.length === 0) return
-  print('Left in any case, because this release is not known to have made them:')
+  print('Never deleted, because this release may not have created them:')
   print(`  ${secrets.others.map((name) => `secret/${name}`).join('\n  ')}`)
 }
 
-/** Secrets with keys of datacenters in the namespace: those that the release has made, and those that may be somebody else's. */
+/**
+ * Finds the namespace's Secrets that hold datacenter keys, split into those the release created and those of unknown
+ * ownership.
+ */
 async function secretsOf(
   release: string,
   settings: ControllerSettings | undefined,
@@ -97,7 +102,8 @@ async function secretsOf(
     (secret) => !isNotedAsMadeBy(release, secret) && settings !== undefined && isMadeWith(settings, secret),
   )
   if (unnoted.length > 0) {
-    // The settings go with the release. By this note a later run with `-delete-data` still knows what it may delete.
+    // The settings are deleted with the release. This label lets a later run with `-delete-data` identify the Secrets
+    // to delete.
     const names = unnoted.map(({ metadata }) => metadata.name)
     const note = [`hanse/release=${release}`, '--overwrite', `--field-manager=${writerOf(release)}`]
     await tools.kubectl(['label', 'secret', ...names, ...note])
@@ -106,16 +112,16 @@ async function secretsOf(
   const nameOf = ({ metadata }: KubeObject) => metadata.name
   return {
     made: candidates.filter(isMade).map(nameOf),
-    // Helm deletes those that the chart contains.
+    // Helm deletes the Secrets that are part of the chart.
     others: candidates.filter((secret) => !isMade(secret) && releaseOf(secret) === undefined).map(nameOf),
   }
 }
 
 /**
- * The definitions of custom resources that go with this release: those of a cluster serve one release, and with them all objects
- * of all namespaces are deleted.
+ * Returns the CRDs to delete with this release. A cluster's CRDs belong to one release, and deleting them deletes their
+ * objects in all namespaces.
  *
- * @param isOfManifests - whether the release was applied as manifests, which do not note whose they are
+ * @param isOfManifests - whether the release was applied as plain manifests, which have no ownership annotations
  */
 async function definitionsOf(
   own: Release,
@@ -130,7 +136,7 @@ async function definitionsOf(
   return all.filter((each) => isOwn(releaseOf(each))).map(({ metadata }) => metadata.name)
 }
 
-/** A running controller holds back each custom resource until its config entry is gone. */
+/** A running controller would block the deletion of each custom resource until it has deleted the config entry. */
 async function stopController(release: string, tools: ClusterTools): Promise<void> {
   const selector = `app=consul,component=controller,release=${release}`
   const [deployment] = await namesOf(['deployments', '--selector', selector], tools)
@@ -143,7 +149,10 @@ async function podsToEnd(selector: string, tools: ClusterTools): Promise<void> {
   await tools.kubectl(['wait', '--for=delete', 'pod', '--selector', selector, `--timeout=${END_SECONDS}s`])
 }
 
-/** Takes the controller's finalizer off all custom resources: without a controller Kubernetes would wait for it for ever. */
+/**
+ * Removes the controller's finalizer from all custom resources. Without a controller, their deletion would hang
+ * forever.
+ */
 async function letCustomResourcesGo(tools: ClusterTools): Promise<void> {
   for (const { plural } of CUSTOM_RESOURCES) {
     const resource = `${plural}.${GROUP}`

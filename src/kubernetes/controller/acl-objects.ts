@@ -1,9 +1,9 @@
 /**
- * The objects of access control that a datacenter in Kubernetes has: policies, roles, auth methods and binding rules. Pure.
+ * Desired ACL objects of a datacenter on Kubernetes: policies, roles, auth methods and binding rules. No I/O.
  *
- * Names are those of Consul's chart, so that scripts and people find them; in a secondary, the names of what is kept in the
- * primary end with the datacenter's name. The description marks an object as the controller's: users choose the names of Gateways, so a
- * name alone proves nothing.
+ * The names match Consul's Helm chart, so existing scripts find them. A secondary appends its datacenter name to the
+ * objects that are stored in the primary. The description marks an object as owned by the controller; the name alone
+ * cannot, because users choose Gateway names.
  */
 import { SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
@@ -13,7 +13,10 @@ import { type ControllerSettings, type EdgeGateway, isSecondary } from './settin
 export interface NamedObject {
   readonly Name: string
   readonly Description: string
-  /** The description that earlier releases wrote. Consul's chart writes it too, so it counts only together with the same content. */
+  /**
+   * The description that earlier releases wrote. Consul's chart writes it too, so it implies ownership only if the
+   * content also matches.
+   */
   readonly earlierDescription?: string
 }
 
@@ -26,12 +29,12 @@ export interface RoleObject extends NamedObject {
   readonly Policies: readonly string[]
 }
 
-/** An auth method, without the credentials that `Reviewer` has for it. */
+/** An auth method without its credentials, which are in `Reviewer`. */
 export interface AuthMethodObject {
   readonly Name: string
   readonly Type: 'kubernetes'
   readonly Description: string
-  /** `global`: its tokens are good in all datacenters; only the primary can make such. */
+  /** `global` tokens are valid in all datacenters, and only the primary can issue them. */
   readonly TokenLocality: 'local' | 'global'
   /** URL of the Kubernetes API whose ServiceAccounts log in. */
   readonly host: string
@@ -45,21 +48,21 @@ export interface BindingRuleObject {
   readonly BindName: string
 }
 
-/** What is made in one datacenter. */
+/** The auth methods and binding rules of one datacenter. */
 export interface AclObjects {
   readonly methods: readonly AuthMethodObject[]
   readonly rules: readonly BindingRuleObject[]
 }
 
-/** All objects of access control that a datacenter in Kubernetes needs. */
+/** All ACL objects that a datacenter on Kubernetes needs. */
 export interface DesiredAcl {
-  /** Policies and roles belong to all datacenters, wherever they are written. */
+  /** Policies and roles are global, regardless of the datacenter that writes them. */
   readonly policies: readonly PolicyObject[]
   readonly roles: readonly RoleObject[]
   readonly here: AclObjects
-  /** What a secondary needs in the primary: its components log in there for tokens that are good everywhere. */
+  /** Objects that a secondary needs in the primary, where its components log in to get global tokens. */
   readonly inPrimary: AclObjects
-  /** What those without a token may do; undefined: nothing is said of it. */
+  /** The anonymous token's policy; undefined if the controller does not manage it. */
   readonly anonymous: PolicyObject | undefined
 }
 
@@ -68,21 +71,21 @@ export const APPLICATION_METHOD = 'consul-k8s-auth-method'
 const RULE_DESCRIPTION = 'Binding Rule for '
 const LOCAL_API = 'https://kubernetes.default.svc'
 
-/** Gateways read nodes and services, and report their traffic; the controller registers them. */
+/** Mesh gateways read nodes and services and report their traffic. The controller registers them. */
 const GATEWAY_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }
 event "mesh-gateway-traffic" { policy = "write" }`
 
 /**
- * An ingress or terminating gateway is a service itself, and looks up others. Calls for the services that a terminating one leads to
- * end there, so that it needs their certificates.
+ * An ingress or terminating gateway is a service that also discovers other services. A terminating gateway terminates
+ * mTLS for its linked services, so it needs their certificates.
  */
 function edgeGatewayRules(name: string, linked: readonly string[]): string {
   const own = [name, ...linked].map((service) => `service ${JSON.stringify(service)} { policy = "write" }`)
   return [...own, 'node_prefix "" { policy = "read" }', 'service_prefix "" { policy = "read" }'].join('\n')
 }
 
-/** Config entries of all kinds, and the registration of gateways. */
+/** Allows writing all kinds of config entries and registering gateways. */
 const CONTROLLER_RULES = `operator = "write"
 mesh = "write"
 agent_prefix "" { policy = "read" }
@@ -96,8 +99,8 @@ const ANONYMOUS_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }`
 
 /**
- * What a secondary needs of the primary: it copies policies, roles, tokens and config entries, and tells its gateways; and its
- * controller sees whether the gossip key that it was given is the one in use.
+ * Permissions that a secondary needs in the primary: to replicate policies, roles, tokens and config entries, to
+ * publish its gateways, and for its controller to check that its gossip key is the one in use.
  */
 export const REPLICATION_POLICY: PolicyObject = {
   Name: 'acl-replication-token',
@@ -110,12 +113,12 @@ node_prefix "" { policy = "write" }
 service_prefix "" { policy = "read" intentions = "read" }`,
 }
 
-/** Name of the auth method of this datacenter's components whose tokens are good everywhere. */
+/** Name of the auth method that issues global tokens to this datacenter's components. */
 export function globalMethod(settings: ControllerSettings): string {
   return isSecondary(settings) ? `${COMPONENT_METHOD}-${settings.datacenter}` : COMPONENT_METHOD
 }
 
-/** The objects with which one component logs in. */
+/** The ACL objects that one component needs to log in. */
 export interface ComponentAcl {
   readonly policy: PolicyObject
   readonly role: RoleObject
@@ -134,7 +137,7 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
     rule: {
       AuthMethod: COMPONENT_METHOD,
       Description: `${RULE_DESCRIPTION}${account}`,
-      // Whoever may make ServiceAccounts in another namespace must not become a component.
+      // Match the namespace too, so that a ServiceAccount of the same name elsewhere cannot impersonate the component.
       Selector: `serviceaccount.name=="${account}" and serviceaccount.namespace=="${namespace}"`,
       BindType: 'role',
       BindName: role,
@@ -142,7 +145,10 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
   }
 }
 
-/** The objects of an ingress, terminating or API gateway. @param linked - the services behind a terminating gateway */
+/**
+ * Returns the ACL objects of an ingress, terminating or API gateway.
+ * @param linked - the services behind a terminating gateway
+ */
 export function gatewayAcl(
   settings: ControllerSettings,
   gateway: Pick<EdgeGateway, 'kind' | 'name'>,
@@ -169,21 +175,21 @@ export function gatewayOfRule(
   return isOwn && !Object.hasOwn(EVERYWHERE, name) ? name : undefined
 }
 
-/** The binding rule by which pods log in as the service that their ServiceAccount names. */
+/** The binding rule that gives a pod the service identity named by its ServiceAccount. */
 export function applicationRule({ acls, gateways }: ControllerSettings): BindingRuleObject {
-  // Whoever may make a Gateway must not keep a service of its name from logging in.
+  // Exclude API gateways: creating a Gateway must not prevent a service of the same name from logging in.
   const listed = gateways.filter(({ kind }) => kind !== 'api-gateway')
   return {
     AuthMethod: APPLICATION_METHOD,
     Description: 'Kubernetes binding rule',
     Selector: applications(acls.bindingRuleSelector, listed),
     BindType: 'service',
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: servers fill in who logs in
+    // biome-ignore lint/suspicious/noTemplateCurlyInString: the server interpolates it at login
     BindName: '${serviceaccount.name}',
   }
 }
 
-/** @param linked - the services that terminating gateways lead to now */
+/** @param linked - the services currently linked to terminating gateways */
 export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
   const { acls, federation, gateways } = settings
   const secondary = isSecondary(settings)
@@ -211,10 +217,10 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
 }
 
 /**
- * Which ServiceAccounts log in as applications. An empty `selector` in the values stands for all.
+ * Builds the selector for the ServiceAccounts that may log in as applications. An empty `selector` matches all.
  *
- * None does as the servers or as a gateway: calls of others are led to whatever is registered by these names, and whoever may create a
- * ServiceAccount chooses its name.
+ * The names of the servers and gateways are always excluded: other services' traffic is routed to whatever registers
+ * under these names, and anyone who can create a ServiceAccount can choose its name.
  */
 function applications(selector: string, gateways: readonly EdgeGateway[]): string {
   const names = [...SYSTEM_SERVICES, ...gateways.map(({ name }) => name)]

@@ -1,6 +1,6 @@
 /**
- * Makes the objects of access control in the servers what they should be, through the HTTP API: what is missing is made,
- * what differs is put right, what others have made is left alone.
+ * Reconciles ACL objects through the servers' HTTP API: creates missing objects, corrects drift and leaves objects
+ * owned by others unchanged.
  */
 import { HanseError, messageOf } from '#base'
 import {
@@ -32,18 +32,18 @@ import type { ControllerSettings, EdgeGateway } from './settings.ts'
 const ANONYMOUS = '00000000-0000-0000-0000-000000000002'
 const ANONYMOUS_TOKEN: Question<ACLToken> = { path: `/v1/acl/token/${ANONYMOUS}`, kind: ACLToken }
 
-/** What servers need to ask Kubernetes who logs in. */
+/** The credentials that servers use for Kubernetes TokenReview requests. */
 export interface Reviewer {
   readonly caPem: string
-  /** Token of a ServiceAccount that may make TokenReviews. */
+  /** Token of a ServiceAccount that is allowed to create TokenReviews. */
   readonly jwt: string
 }
 
 /**
- * Makes the first token the one in the Secret.
+ * Bootstraps ACLs with the token from the Secret.
  *
- * @param client - of the primary, without a token
- * @throws BOOTSTRAP_TOKEN_LOST where access control has another one that nobody knows any more
+ * @param client - a client of the primary, without a token
+ * @throws BOOTSTRAP_TOKEN_LOST if ACLs were already bootstrapped with a different, unknown token
  */
 export async function bootstrap(client: HttpClient, secretId: string, secretName: string): Promise<void> {
   const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
@@ -55,13 +55,13 @@ export async function bootstrap(client: HttpClient, secretId: string, secretName
   throw kubernetesError('SERVERS_NOT_READY', { reason: text })
 }
 
-/** The names that a policy or role may have: the second is used while an operator's object has the first. */
+/** Candidate names for a policy or role. The second is the fallback if an operator's object already uses the first. */
 const namesFor = (name: string): readonly string[] => [name, `${name}-k8s`]
 
-/** The controller's object of these names, if there is one, and the name under which it is written. */
+/** The controller's existing object, if any, and the name to write it under. */
 interface Slot<T> {
   readonly held: T | undefined
-  /** Undefined if others have all the names. */
+  /** Undefined if all candidate names are taken by other objects. */
   readonly name: string | undefined
 }
 
@@ -87,7 +87,11 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
   return linked.size === names.length && names.every((name) => linked.has(name))
 }
 
-/** Creates a policy or restores its rules. @returns its name @throws ACL_NAME_TAKEN */
+/**
+ * Creates a policy or restores its rules.
+ * @returns the policy's name
+ * @throws ACL_NAME_TAKEN
+ */
 export async function keepPolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
   const { Description, Rules } = wanted
   const { held, name } = await slotOf(client, wanted, policyNamed, (policy) => policy.Rules === Rules)
@@ -100,7 +104,11 @@ export async function keepPolicy(client: HttpClient, wanted: PolicyObject): Prom
   return name
 }
 
-/** Creates a role or restores its policies. @returns its name @throws ACL_NAME_TAKEN */
+/**
+ * Creates a role or restores its policies.
+ * @returns the role's name
+ * @throws ACL_NAME_TAKEN
+ */
 export async function keepRole(client: HttpClient, wanted: RoleObject): Promise<string> {
   const { Description, Policies } = wanted
   const { held, name } = await slotOf(client, wanted, roleNamed, (role) => linksExactly(role, Policies))
@@ -113,7 +121,7 @@ export async function keepRole(client: HttpClient, wanted: RoleObject): Promise<
   return name
 }
 
-/** The names that roles really have, by their usual names. */
+/** Maps each role's default name to its actual name. */
 export type RoleNames = ReadonlyMap<string, string>
 
 /** Reconciles policies and the roles that link them. @throws ACL_NAME_TAKEN */
@@ -131,14 +139,15 @@ export async function keepRoles(
   return roleNames
 }
 
-/** The same logins, bound to the roles that the controller owns. */
+/** Rewrites the binding rules to use the actual names of the controller's roles. */
 export const boundTo = (roles: RoleNames, { methods, rules }: AclObjects): AclObjects => ({
   methods,
   rules: rules.map((rule) => ({ ...rule, BindName: roles.get(rule.BindName) ?? rule.BindName })),
 })
 
 /**
- * Reconciles the objects of API gateways, and deletes those of gateways that no longer exist. A failure for one does not stop the others.
+ * Reconciles the ACL objects of API gateways, and deletes those of gateways that no longer exist. A failure for one
+ * gateway does not stop the others.
  *
  * @param gateways - all API gateways that exist
  * @throws the first failure
@@ -165,7 +174,7 @@ export async function keepApiGatewayAcl(
   if (failures.length > 0) throw failures[0]
 }
 
-/** The binding rule goes last: after a failure, the next run finds the rest by it. */
+/** Deletes the binding rule last, because after a failure the next run uses it to find the remaining objects. */
 async function deleteGatewayAcl(
   client: HttpClient,
   settings: ControllerSettings,
@@ -181,7 +190,10 @@ async function deleteGatewayAcl(
   await client.expect('DELETE', `/v1/acl/binding-rule/${rule.ID}`)
 }
 
-/** Makes auth methods and binding rules what they should be. @param datacenter - empty: that of the client */
+/**
+ * Reconciles auth methods and binding rules.
+ * @param datacenter - empty for the client's own datacenter
+ */
 export async function keepLogins(
   client: HttpClient,
   { methods, rules }: AclObjects,
@@ -232,7 +244,7 @@ async function keepRule(
   else await client.expect('PUT', `/v1/acl/binding-rule/${there.ID}`, { query, body: { ...wanted, ID: there.ID } })
 }
 
-/** Gives everybody without a token a policy, beside those that it has. */
+/** Adds a policy to the anonymous token, preserving its existing policies. */
 export async function keepAnonymous(client: HttpClient, policy: PolicyObject): Promise<void> {
   const name = await keepPolicy(client, policy)
   const token = await find(client, ANONYMOUS_TOKEN)
@@ -246,7 +258,7 @@ export async function keepAnonymous(client: HttpClient, policy: PolicyObject): P
   await client.expect('PUT', ANONYMOUS_TOKEN.path, { body })
 }
 
-/** Makes a token with a given SecretID and one policy, unless it is there. */
+/** Creates a token with the given SecretID and one policy, unless it already exists. */
 export async function keepToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
   const Name = await keepPolicy(client, policy)
   const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
@@ -255,7 +267,7 @@ export async function keepToken(client: HttpClient, secretId: string, policy: Po
   await client.expect('PUT', '/v1/acl/token', { body })
 }
 
-/** The answer to a question; undefined where there is none, however the server says it. */
+/** Reads an object; undefined if it does not exist, whichever way the server reports that. */
 async function find<T>(
   client: HttpClient,
   question: Question<T>,

@@ -1,6 +1,6 @@
 /**
- * The part of the controller that every replica runs, leader or not: the admission webhook with its certificate and its
- * `caBundle`, and the kubelet's probes.
+ * The components that every controller replica runs, leader or not: the admission webhook with its certificate and
+ * `caBundle`, and the liveness and readiness probes.
  */
 import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
 import { secretNames } from '../api/object-names.ts'
@@ -22,7 +22,7 @@ export interface AdmissionServerOptions {
   readonly settings: ControllerSettings
   readonly port: number
   readonly secrets: Secrets
-  /** The leader's reconcilers; none while this replica does not lead. */
+  /** The leader's reconcilers; empty while this replica is not the leader. */
   readonly leaderReconcilers: () => readonly Reconciler[]
 }
 
@@ -43,7 +43,7 @@ export class AdmissionServer {
     const { datacenter, injection } = settings
     const names = secretNames(settings)
     this.#options = options
-    // A secondary has its token from the primary, which may be down.
+    // A secondary gets its token from the primary, so its readiness must not wait for that: the primary may be down.
     this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
     const servers = () => serversForPods(settings, names, secrets)
     const pods = injection.enabled ? new PodAdmissions(injection, servers, dependencies) : undefined
@@ -69,12 +69,12 @@ export class AdmissionServer {
     if (injection.enabled && !this.#isBootstrapped) this.#watchServerPods(dependencies)
   }
 
-  /** Another replica leads, and its readiness holds Helm back. */
+  /** Called when another replica is the leader. Helm then waits for that replica's readiness instead. */
   onFollowing(): void {
     this.#isBootstrapped = true
   }
 
-  /** This replica leads, and components can log in. */
+  /** Called when this replica is the leader and components can log in. */
   onAccess(): void {
     this.#isBootstrapped = true
     this.#hasAccess = true

@@ -1,6 +1,6 @@
 /**
- * Gateways and routes of the Kubernetes Gateway API: makes what runs the gateways, writes the config entries that objects stand for, and
- * says in their status whether they work.
+ * Gateway API controller: creates the workloads for Gateways, translates Gateways and routes to config entries, and
+ * updates their status.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError } from '#base'
@@ -53,9 +53,9 @@ import { type EntryDatacenters, heldEntries, isOurs, removeEntry, writeEntry } f
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const KIND = 'api-gateway'
-/** In the order in which they are written: what names others comes after them. */
+/** In write order: an entry comes after the entries that it references. */
 const ENTRY_KINDS = ['file-system-certificate', KIND, 'http-route', 'tcp-route'] as const
-/** Secrets may have 1 MiB each. */
+/** Small, because a Secret can be up to 1 MiB. */
 const SECRETS_AT_A_TIME = 20
 const NO_LABELS = {}
 
@@ -68,12 +68,12 @@ export class ApiGateways {
   readonly #classes: ObjectCache<GatewayClass>
   readonly #gateways: ObjectCache<Gateway>
   readonly #httpRoutes: ObjectCache<Route>
-  /** Undefined while the cluster does not know them. */
+  /** Undefined while the TCPRoute CRD is not installed. */
   #tcpRoutes: ObjectCache<Route> | undefined
   readonly #grants: ObjectCache<ReferenceGrant>
   readonly #namespaces: ObjectCache<KubeObject>
   readonly #certificates: ObjectCache<Secret>
-  /** All of the release's namespace: objects of others must be seen to be left alone. */
+  /** Covers the whole release namespace, so that objects with other owners are detected and not overwritten. */
   readonly #workloads: readonly { readonly resource: Resource; readonly cache: ObjectCache<KubeObject> }[]
   readonly #services: ObjectCache<Service>
   readonly #deployments: ObjectCache<KubeObject>
@@ -81,12 +81,14 @@ export class ApiGateways {
   readonly #backends: ObjectCache<Service>
   readonly #pods: ObjectCache<Pod>
   #plan: GatewayApiPlan | undefined
-  /** The config entries of others, as last read from the servers, and as the plan was made with. */
+  /**
+   * Config entries that this controller does not own: as last read from the servers, and as used for the current plan.
+   */
   #foreignEntries: ReadonlySet<string> = new Set()
   #plannedForeignEntries = this.#foreignEntries
   /** The config entries that this controller wrote, as last seen at the servers. */
   #ownEntries: ReadonlySet<string> = new Set()
-  /** UID of the Role that all this belongs to. */
+  /** UID of the Role that owns the generated workloads. */
   #owner: string | undefined
 
   constructor(settings: ControllerSettings, dependencies: ObjectCacheDependencies, onChange: () => void) {
@@ -105,7 +107,7 @@ export class ApiGateways {
     this.#backends = all(SERVICES)
     this.#services = local(SERVICES)
     this.#deployments = local(DEPLOYMENTS)
-    // Without its ServiceAccount no pod starts.
+    // The ServiceAccount comes first, since pods cannot start without it.
     this.#workloads = [
       { resource: SERVICE_ACCOUNTS, cache: local(SERVICE_ACCOUNTS) },
       { resource: SERVICES, cache: this.#services },
@@ -118,16 +120,16 @@ export class ApiGateways {
     this.#certificates = new ObjectCache<Secret>({ resource: SECRETS, ...which, onChange }, dependencies)
   }
 
-  /** The gateways that there are to be. */
+  /** The gateways that should exist. */
   get wanted(): readonly EdgeGateway[] {
     return this.#there().map((plan) => ({ kind: KIND, name: plan.name, ports: portsOf(plan) }))
   }
 
   /**
-   * Reads what objects say now.
+   * Recomputes the plan from the current Kubernetes objects.
    *
    * @param podNamespaces - the namespaces whose pods are registered as each service
-   * @returns whether there are other gateways than before
+   * @returns whether the set of gateways has changed
    */
   async read(podNamespaces: ServiceNamespaces = new Map()): Promise<boolean> {
     const followed = [this.#classes, this.#gateways, this.#httpRoutes, this.#grants, this.#namespaces, this.#backends]
@@ -167,9 +169,10 @@ export class ApiGateways {
   }
 
   /**
-   * Makes the cluster run what was read. A failure for one gateway does not stop the others.
+   * Reconciles the gateway workloads with the plan. A failure for one gateway does not stop the others.
    *
-   * @param waitsForEntries - a gateway starts only when write() has stored its config entry; before, it could serve that of another
+   * @param waitsForEntries - start a gateway only after write() has stored its config entry; until then it could serve
+   *   another owner's entry
    * @throws the first failure
    */
   async run(waitsForEntries = false): Promise<void> {
@@ -184,7 +187,7 @@ export class ApiGateways {
     }
     const namesOf = (plans: readonly GatewayPlan[]) => new Set(plans.map(({ name }) => `${prefix}-${name}`))
     for (const { resource, cache } of this.#workloads.toReversed()) {
-      // A Gateway that is not accepted keeps its Service: the address of a deleted load balancer does not come back.
+      // Retain the Service of a Gateway that is not accepted: deleting a load balancer loses its address for good.
       const names = namesOf(resource === SERVICES ? (this.#plan?.gateways ?? []) : there)
       for (const object of cache.all) {
         const { name, deletionTimestamp } = object.metadata
@@ -203,10 +206,10 @@ export class ApiGateways {
       const object = objects.find(({ kind }) => kind === resource.kind)
       if (object === undefined) continue
       const there = cache.get(object.metadata.name, namespace)
-      // It has appeared since the plan was made; the next plan rejects the Gateway.
+      // The conflicting object appeared after planning; the next plan rejects the Gateway.
       if (there !== undefined && !isWorkloadOf(release, there)) return
       if (resource === SERVICE_ACCOUNTS) {
-        // Nothing in it can change.
+        // A ServiceAccount has no fields to update.
         if (there === undefined) await api.create(resource, object)
       } else if (there?.metadata.annotations?.[CONTENT] !== object.metadata.annotations?.[CONTENT]) {
         await api.apply(resource, object)
@@ -215,8 +218,8 @@ export class ApiGateways {
   }
 
   /**
-   * Writes the config entries of what was read, and deletes those that are no longer wanted. An entry that the servers reject does not
-   * stop the others.
+   * Writes the planned config entries and deletes obsolete ones. An entry that the servers reject does not stop the
+   * others.
    *
    * @throws ENTRY_TAKEN; the first failure
    */
@@ -232,7 +235,7 @@ export class ApiGateways {
     }
     const foreign = new Set([...held].flatMap(([key, entry]) => (isMadeHere(entry) ? [] : [key])))
     this.#foreignEntries = foreign
-    // An outdated plan could bind routes to the gateway of somebody else.
+    // Replan first: a stale plan could bind routes to another owner's gateway.
     if (!isDeepStrictEqual(foreign, this.#plannedForeignEntries)) return this.#onChange()
     const own = new Set([...held.keys()].filter((key) => !foreign.has(key)))
     const wanted = new Map((this.#plan?.entries ?? []).map((entry) => [keyOf(entry), entry]))
@@ -250,14 +253,14 @@ export class ApiGateways {
     }
     if (!isDeepStrictEqual(own, this.#ownEntries)) this.#onChange()
     this.#ownEntries = own
-    // What is named by others goes after them.
+    // Delete in reverse order, so that an entry outlives the entries that reference it.
     for (const [key, entry] of [...held].reverse()) {
       if (!foreign.has(key) && !wanted.has(key)) await removeEntry(entry, place, client).catch(note)
     }
     if (failures.length > 0) throw failures[0]
   }
 
-  /** Says in the status of all objects what has become of them. */
+  /** Updates the status of all GatewayClasses, Gateways and routes. */
   async tell(): Promise<void> {
     const { api, clock } = this.#dependencies
     const { name: prefix } = this.#settings
@@ -302,33 +305,37 @@ export class ApiGateways {
     if (failures.length > 0) throw failures[0]
   }
 
-  /** Those that can run: Kubernetes takes no Service without a port. */
+  /** The gateways that can be deployed. Kubernetes rejects a Service without ports. */
   #there(): readonly GatewayPlan[] {
     return (this.#plan?.gateways ?? []).filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
   }
 
   /**
-   * A gateway speaks for the service of its name, so that only those may have one who may have pods in the mesh. Kubernetes takes
-   * Services with names of small letters, digits and - alone, of 63 characters at most.
+   * Returns the reason to reject a Gateway, if any. A gateway gets the service identity of its name, so it is only
+   * allowed in namespaces that may join the mesh. The name must also fit a Service name: at most 63 lower-case letters,
+   * digits and hyphens.
    */
   #refusalOf({ metadata: { name, namespace = '' } }: Gateway): string | undefined {
     const { name: prefix, namespace: own, release, apiGateways, injection } = this.#settings
     if (namespace !== own && !mayJoin(namespace, injection)) {
-      return `connectInject.k8sAllowNamespaces and k8sDenyNamespaces keep namespace "${namespace}" out of the mesh`
+      return `namespace "${namespace}" is excluded from the mesh by connectInject.k8sAllowNamespaces or k8sDenyNamespaces`
     }
-    if (apiGateways.taken.includes(name)) return `something else in the datacenter is called "${name}"`
+    if (apiGateways.taken.includes(name)) return `the name "${name}" is already in use in the datacenter`
     for (const { resource, cache } of this.#workloads) {
       const there = cache.get(`${prefix}-${name}`, own)
       if (there !== undefined && !isWorkloadOf(release, there)) {
-        return `${resource.kind} "${own}/${there.metadata.name}" exists, and was not created for a Gateway`
+        return `${resource.kind} "${own}/${there.metadata.name}" already exists and was not created for a Gateway`
       }
     }
     const most = 62 - prefix.length
     if (/^[a-z0-9-]+$/.test(name) && name.length <= most) return undefined
-    return `the name must be at most ${most} small letters, digits and -`
+    return `the name must be at most ${most} lower-case letters, digits and hyphens`
   }
 
-  /** The chart's Role for API gateways. Kubernetes deletes with it what was made for them: when they are turned off, and with the release. */
+  /**
+   * Returns an owner reference to the chart's API gateway Role, so that Kubernetes garbage-collects the workloads when
+   * API gateways are disabled or the release is uninstalled.
+   */
   async #role(): Promise<object> {
     const { name: prefix, namespace } = this.#settings
     const name = `${prefix}-${KIND}`

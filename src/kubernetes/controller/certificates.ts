@@ -1,9 +1,9 @@
 /**
- * The certificates of a release: the authority, the servers' certificate and that of the admission webhook, made where they
- * are missing and made anew well before they end.
+ * Creates and renews a release's TLS certificates: the CA, the server certificate and the admission webhook's
+ * certificate.
  *
- * The authority is kept in one Secret, certificate and key together, so that a start that was cut off cannot leave halves;
- * the Secret with its certificate alone is what others are given.
+ * The CA certificate and key are stored in one Secret, so that an interrupted start cannot leave only one of them. A
+ * second Secret holds just the certificate, for distribution.
  */
 import { X509Certificate } from 'node:crypto'
 import type { Clock } from '#base'
@@ -13,10 +13,13 @@ import { kubernetesError } from '../errors.ts'
 import type { Secrets } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 
-/** Servers take a new certificate up while they run, so it need not last for years. */
+/** Servers reload their certificate without a restart, so it does not need a long lifetime. */
 const SERVER_DAYS = 365
 const WEBHOOK_DAYS = 365
-/** A certificate is made anew when less than this part of its time is left: four months of a year. */
+/**
+ * A certificate is renewed when less than this fraction of its lifetime remains: four months for a one-year
+ * certificate.
+ */
 const RENEW_FRACTION = 1 / 3
 
 export interface CertificatesDependencies {
@@ -24,7 +27,7 @@ export interface CertificatesDependencies {
   readonly clock: Clock
 }
 
-/** What a certificate has to say to be left as it is. */
+/** The issuer and names that a certificate must have to avoid being reissued. */
 interface CertificateNames {
   readonly caPem: string
   readonly commonName: string
@@ -33,9 +36,9 @@ interface CertificateNames {
 }
 
 /**
- * Makes the authority, where the values name none, and the servers' certificate.
+ * Reconciles the server certificate, and the CA unless the Helm values provide one.
  *
- * @throws SECRET_MISSING while a Secret that the values name is not there; CA_KEY_LOST; X509_* for what is in it
+ * @throws SECRET_MISSING while a Secret named in the values does not exist; CA_KEY_LOST; X509_* for invalid contents
  */
 export async function keepServerCertificates(
   settings: ControllerSettings,
@@ -74,7 +77,9 @@ async function authority(
   return { certPem: secrets.needed(caCert), keyPem: secrets.needed(caKey) }
 }
 
-/** All names under which servers are called: by components, by each other, and by `kubectl exec` within the pod. */
+/**
+ * The SANs of the server certificate: all names used by components, other servers and `kubectl exec` inside the pod.
+ */
 function serverAddresses({ name, namespace, datacenter, domain, tls }: ControllerSettings) {
   const service = `${name}-server`
   const inCluster = [service, `${service}.${namespace}`, `${service}.${namespace}.svc`]
@@ -113,9 +118,9 @@ function parsed(pem: string): X509Certificate | undefined {
 }
 
 /**
- * The certificate with which the Kubernetes API calls this controller, of an authority of its own that signs nothing else.
+ * Reconciles the webhook's serving certificate, which is issued by a dedicated CA that signs nothing else.
  *
- * @returns undefined until the Secret is there
+ * @returns undefined until the Secret exists
  */
 export async function keepWebhookCertificate(
   { name, namespace }: ControllerSettings,

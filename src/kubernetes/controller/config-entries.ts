@@ -1,9 +1,9 @@
 /**
- * Custom resources as config entries of the primary datacenter: written when an object changes, put right when somebody has
- * changed the entry, taken out when the object is deleted.
+ * Syncs custom resources to config entries in the primary datacenter: writes the entry when the object changes,
+ * corrects drift, and deletes the entry with the object.
  *
- * An entry that another datacenter or another tool made is never overwritten: the object's status names who has it. The
- * annotation `consul.hashicorp.com/migrate-entry: "true"` hands such an entry over.
+ * An entry created by another datacenter or tool is never overwritten; the object's status names its owner. The
+ * annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
 import { type Clock, HanseError, type Logger, messageOf } from '#base'
 import { type HttpClient, listOf, segment } from '#client'
@@ -29,21 +29,21 @@ const MIGRATE = `${GROUP}/migrate-entry`
 
 export interface ConfigEntriesDependencies {
   readonly api: KubeApi
-  /** The client of a server here, with a token that may write entries in the primary. */
+  /** Client of a local server, with a token that can write config entries in the primary. */
   readonly client: HttpClient
   readonly clock: Clock
   readonly log: Logger
-  /** Holds back repeated messages about objects of this kind. */
+  /** Suppresses repeated messages about objects of this kind. */
   readonly repeatFilter: RepeatFilter
 }
 
-/** The datacenter whose objects are written, and the one that has the entries. */
+/** The local datacenter, and the primary that stores the config entries. */
 export interface EntryDatacenters {
   readonly datacenter: string
   readonly primaryDatacenter: string
 }
 
-/** Why an object is not in the primary, in the words of Consul's own controller. */
+/** Reasons for `Synced=False`, named as in Consul's controller. */
 type Reason = 'ConsulAgentError' | 'ExternallyManagedConfigError' | 'InvalidSpecError' | 'DuplicateError'
 
 class NotSynced extends Error {
@@ -56,10 +56,10 @@ class NotSynced extends Error {
 }
 
 /**
- * Makes the entries of one kind what its objects say, and the objects' status what is true.
+ * Reconciles the config entries of one kind with their custom resources, and updates each object's status.
  *
- * @param objects - all of the kind, in all namespaces
- * @throws what keeps an object from being written that may go by itself (no server, no primary); its status says it as well
+ * @param objects - all objects of the kind, in all namespaces
+ * @throws the first transient error (no server, no primary), which is also written to the object's status
  */
 export async function keepEntries(
   kind: CustomResourceKind,
@@ -88,7 +88,7 @@ interface Round {
   readonly owners: Map<string, CustomObject>
 }
 
-/** The entries of a kind by name, or why they cannot be read. */
+/** Returns the stored config entries of a kind by name, or the error that prevented reading them. */
 export async function heldEntries(
   { entryKind }: Pick<CustomResourceKind, 'entryKind'>,
   { primaryDatacenter }: EntryDatacenters,
@@ -110,7 +110,8 @@ async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: 
   try {
     const name = entryNameOf(kind, object)
     const owner = owners.get(name)
-    // An object that was written once keeps its entry when a later release rejects its spec, and takes it along when it is deleted.
+    // An object that was synced once still owns its entry if a later release rejects its spec, so deleting the object
+    // deletes the entry.
     const hasEntry = object.metadata.finalizers?.includes(FINALIZER) === true
     if (isDeleted(object)) {
       if (!hasEntry) return
@@ -126,7 +127,10 @@ async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: 
     const there = held.get(name)
     if (owner !== undefined) {
       const { namespace = '', name } = owner.metadata
-      throw new NotSynced('DuplicateError', `${kind.kind} "${namespace}/${name}" is the same config entry and older`)
+      throw new NotSynced(
+        'DuplicateError',
+        `the older ${kind.kind} "${namespace}/${name}" defines the same config entry`,
+      )
     }
     owners.set(name, object)
     await holdBack(kind, object, dependencies.api)
@@ -137,7 +141,7 @@ async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: 
     await tell(kind, object, synced(dependencies.clock), dependencies)
   } catch (error) {
     await tell(kind, object, notSynced(error, dependencies.clock), dependencies)
-    // What only a person can put right is not tried again before the object changes.
+    // Errors that need user action are not retried until the object changes.
     if (!(error instanceof NotSynced)) throw error
   }
 }
@@ -166,21 +170,21 @@ function refuseForeign(there: ConfigEntry, { metadata }: CustomObject, place: En
   throw new NotSynced('ExternallyManagedConfigError', message)
 }
 
-/** Whether an entry was made of an object of this cluster. */
+/** Whether an entry was created from a custom resource in this cluster. */
 export const isOurs = ({ Meta }: ConfigEntry, { datacenter }: EntryDatacenters): boolean =>
   Meta?.[SOURCE_META] === KUBERNETES && (Meta[DATACENTER_META] ?? datacenter) === datacenter
 
-/** Writes an entry over the version that is there. */
+/** Writes an entry with check-and-set against the stored version. */
 export async function writeEntry(
   entry: ConfigEntry,
   there: ConfigEntry | undefined,
   { primaryDatacenter }: EntryDatacenters,
   client: HttpClient,
 ): Promise<void> {
-  // Only over the version that was compared: somebody else may write the entry at this moment.
+  // Another client may be writing the entry concurrently.
   const query = { dc: primaryDatacenter, cas: there?.ModifyIndex ?? 0 }
   const written = await client.send('PUT', { path: '/v1/config', kind: bool }, { query, body: bodyOf(entry) })
-  if (!written) throw new Error('the config entry was changed at the same moment')
+  if (!written) throw new Error('the config entry was modified concurrently')
 }
 
 export async function removeEntry(
@@ -188,13 +192,13 @@ export async function removeEntry(
   { primaryDatacenter }: EntryDatacenters,
   client: HttpClient,
 ): Promise<void> {
-  // Only the version whose owner was checked.
+  // Check-and-set, so that only the version whose owner was checked is deleted.
   const question = { path: `/v1/config/${entry.Kind}/${segment(nameOf(entry))}`, kind: bool }
   const deleted = await client.send('DELETE', question, { query: { dc: primaryDatacenter, cas: entry.ModifyIndex } })
-  if (!deleted) throw new Error('the config entry was changed at the same moment')
+  if (!deleted) throw new Error('the config entry was modified concurrently')
 }
 
-/** Keeps Kubernetes from forgetting the object before its entry is gone. */
+/** Adds the finalizer, so that Kubernetes does not remove the object before its entry is deleted. */
 async function holdBack(kind: CustomResourceKind, { metadata }: CustomObject, api: KubeApi): Promise<void> {
   const { finalizers = [], resourceVersion } = metadata
   if (finalizers.includes(FINALIZER)) return
@@ -243,7 +247,7 @@ async function tell(
   const lastTransitionTime = before?.status === told.status ? before.lastTransitionTime : now
   const lastSyncedTime = told.status === 'True' ? now : status?.lastSyncedTime
   if (told.status === 'False')
-    log.warn('a custom resource is not synced', { kind: kind.kind, name, reason: told.message })
+    log.warn('failed to sync a custom resource', { kind: kind.kind, name, reason: told.message })
   await api.apply<CustomObject>(
     kind,
     {
@@ -259,7 +263,10 @@ async function tell(
 
 const isDeleted = ({ metadata }: KubeObject): boolean => metadata.deletionTimestamp !== undefined
 
-/** The oldest object of a name has the entry, a later one is told so; those that are deleted give way to all others. */
+/**
+ * Sorts oldest first, with deleted objects last. The first object with a given name owns the entry; later ones are
+ * reported as duplicates.
+ */
 function byAge(a: CustomObject, b: CustomObject): number {
   if (isDeleted(a) !== isDeleted(b)) return isDeleted(a) ? 1 : -1
   return (a.metadata.creationTimestamp ?? '') < (b.metadata.creationTimestamp ?? '') ? -1 : 1

@@ -1,8 +1,8 @@
 /**
- * The controller of a release: makes what the servers, gateways and other datacenters need, and keeps it so.
+ * The Kubernetes controller of a release: reconciles everything that the servers, gateways and other datacenters need.
  *
- * Several may run; one works, all answer the admission webhook. Each duty stands alone: a primary that cannot be reached
- * keeps config entries from being written, and not a gateway from being registered.
+ * With several replicas, only the leader reconciles, but all serve the admission webhook. Reconcile tasks are
+ * independent: an unreachable primary blocks config entry writes, but not gateway registration.
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
@@ -47,7 +47,7 @@ import { type ControllerSettings, isSecondary, type SecretKey } from './settings
 const SECOND_MS = 1_000
 const MINUTE_MS = 60 * SECOND_MS
 const HOUR_MS = 60 * MINUTE_MS
-/** The key of the authority's certificate in a federation secret. */
+/** The key of the CA certificate in a federation secret. */
 const FEDERATION_CA_KEY = 'caCert'
 
 export interface ControllerDependencies {
@@ -57,13 +57,13 @@ export interface ControllerDependencies {
   readonly log: Logger
 }
 
-/** The settings of the chart, and what the pod is told about itself. */
+/** The chart's settings and this pod's identity. */
 export interface ControllerOptions {
   readonly settings: ControllerSettings
   /** Name of this pod. */
   readonly identity: string
   readonly webhookPort: number
-  /** CA of this cluster's API, for the servers, which ask it who logs in. */
+  /** CA of this cluster's API server, which the Hanse servers call to verify logins. */
   readonly clusterCaPem: string
 }
 
@@ -75,7 +75,7 @@ export async function runController(
 ): Promise<void> {
   const { settings, identity } = options
   const { namespace, name } = settings
-  // Every request and every reconciler listens to its signal.
+  // Every request and reconciler adds a listener to the signal, so remove the listener limit.
   const scoped = (until: AbortSignal) => {
     setMaxListeners(0, until)
     return { ...dependencies, api: dependencies.api.until(until), signal: until }
@@ -98,12 +98,12 @@ export async function runController(
   await admission.close()
 }
 
-/** The duties of the one controller that works. */
+/** The reconcile tasks of one leadership term. */
 class Leader {
   readonly #options: ControllerOptions
   readonly #duties: Duties
   readonly #gateways: GatewayDuties
-  /** What terminating gateways have rights for. */
+  /** The linked services that the terminating gateways' policies currently cover. */
   #linked: LinkedServices = {}
   #roles: RoleNames = new Map()
 
@@ -142,7 +142,7 @@ class Leader {
     await this.#duties.ended()
   }
 
-  /** Makes what servers mount, and the values of tokens; none of it needs a server that runs. */
+  /** Generates the Secrets that servers mount and the secret IDs of ACL tokens. This needs no running server. */
   async #material(): Promise<void> {
     const { settings } = this.#options
     const secrets = this.#duties.secrets
@@ -180,10 +180,13 @@ class Leader {
     this.#duties.accessHere.promise.then(begin, () => undefined)
   }
 
-  /** Checks what a secondary got from the primary, before its servers fail with it. Only people may change that Secret. */
+  /**
+   * Validates the federation secret that a secondary received, before its servers fail on it. The controller never
+   * modifies that Secret.
+   */
   #watchReceivedSecret(): void {
     const { tls } = this.#options.settings
-    // Where each value has a Secret of its own, there is no federation secret to check.
+    // If each value is in a separate Secret, there is no federation secret to check.
     if (tls.caCert.secretKey !== FEDERATION_CA_KEY) return
     const expected = expectedOf(this.#options.settings)
     const duty = this.#duties.start('the federation secret', MINUTE_MS, async (signal) => {
@@ -197,7 +200,7 @@ class Leader {
 
   #manageAccess(): void {
     const { settings } = this.#options
-    const here = this.#duties.start('access control', 5 * MINUTE_MS, async () => {
+    const here = this.#duties.start('ACLs', 5 * MINUTE_MS, async () => {
       await this.#accessObjects()
       this.#duties.accessHere.resolve()
       if (!isSecondary(settings)) this.#duties.accessEverywhere.resolve()
@@ -205,7 +208,7 @@ class Leader {
     this.#duties.secrets.onChange(() => here.trigger())
     this.#duties.onAccessLost(() => here.trigger())
     if (settings.gateways.some(({ kind }) => kind === 'terminating-gateway')) {
-      this.#duties.start('rights of terminating gateways', 5 * SECOND_MS, async () => {
+      this.#duties.start('ACL policies of terminating gateways', 5 * SECOND_MS, async () => {
         await this.#duties.accessHere.promise
         const linked = await linkedServices(this.#duties.management(), settings)
         if (!isDeepStrictEqual(linked, this.#linked)) here.trigger()
@@ -214,7 +217,7 @@ class Leader {
     const { datacenter, primaryDatacenter } = settings
     if (!isSecondary(settings)) {
       if (!settings.federation.createSecret) return
-      this.#duties.start('logins of other datacenters', 30 * SECOND_MS, async () => {
+      this.#duties.start('logins from other datacenters', 30 * SECOND_MS, async () => {
         await this.#duties.accessHere.promise
         await probeSecondaries(this.#duties.management(), datacenter)
       })
@@ -266,17 +269,17 @@ class Leader {
     return { caPem: this.#options.clusterCaPem, jwt }
   }
 
-  /** Deletes the pods that keep an upgrade from going on (held-up-servers.ts). */
+  /** Deletes server pods that block a rolling upgrade (held-up-servers.ts). */
   #replaceServers(): void {
     const { namespace, release } = this.#options.settings
     const { api, clock, log } = this.#duties.dependencies
     const onChange = () => duty.trigger()
     const labelSelector = `component=server,release=${release}`
     const pods = new ObjectCache<Pod>({ resource: PODS, namespace, labelSelector, onChange }, this.#duties.dependencies)
-    const duty = this.#duties.start('the replacement of servers', 5 * SECOND_MS, async () => {
+    const duty = this.#duties.start('the server rollout', 5 * SECOND_MS, async () => {
       await pods.ready
       for (const { metadata } of heldUpServers(pods.all, clock.wallMs())) {
-        log.info('deleting the pod of a server that an upgrade waits for', { pod: metadata.name })
+        log.info('deleting a server pod that blocks the rollout', { pod: metadata.name })
         await api.remove(PODS, metadata.name, namespace)
       }
     })

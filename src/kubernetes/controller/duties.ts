@@ -1,5 +1,6 @@
 /**
- * What all duties of the controller that works have in common: settings, servers, secrets, and when components can log in.
+ * Starts the leader's reconcile tasks and holds their shared context: settings, server clients, Secrets and ACL
+ * readiness.
  */
 import { messageOf } from '#base'
 import type { HttpClient } from '#client'
@@ -16,7 +17,7 @@ import { Servers } from './servers.ts'
 import { type ControllerSettings, isSecondary } from './settings.ts'
 
 const LEFT_TOKENS_MS = 10 * 60_000
-/** How soon access control is looked at again while servers do not know our tokens. */
+/** Minimum interval between ACL reconciliations triggered by "ACL not found" errors. */
 const ACCESS_AGAIN_MS = 5_000
 
 export class Duties {
@@ -25,7 +26,7 @@ export class Duties {
   readonly secrets: Secrets
   readonly names
   readonly servers: Servers
-  /** These resolve when components can log in: here, and in the primary as well. */
+  /** Resolve once components can log in: in this datacenter, and in the primary too. */
   readonly accessHere: Latch
   readonly accessEverywhere: Latch
   readonly #all: Reconciler[] = []
@@ -46,11 +47,11 @@ export class Duties {
     return this.#all
   }
 
-  /** Starts a duty; what keeps it from being done is told by an event on the Service of the servers. */
+  /** Starts a reconcile task. Its failures are reported as a Kubernetes Event on the server Service. */
   start(name: string, everyMs: number, run: Duty['run']): Reconciler {
     const { name: prefix, namespace } = this.settings
     const target = { resource: SERVICES, metadata: { name: `${prefix}-server`, namespace } }
-    // One after the other, so that the event shows the latest state.
+    // Serialize the writes, so that the Event shows the latest state.
     let told = Promise.resolve()
     const onProblem = (problem: unknown) => {
       told = told.then(() => tellProblem(target, name, problem, this.dependencies))
@@ -68,7 +69,9 @@ export class Duties {
     return duty
   }
 
-  /** Calls back when servers do not know a token that they had: they may have lost their data. */
+  /**
+   * Registers a callback for when the servers no longer recognize a token, which suggests that they lost their data.
+   */
   onAccessLost(callback: () => void): void {
     this.#onAccessLost = callback
   }
@@ -80,24 +83,30 @@ export class Duties {
     this.#onAccessLost?.()
   }
 
-  /** Resolves when all duties have ended. */
+  /** Resolves when all tasks have stopped. */
   async ended(): Promise<void> {
     await Promise.all(this.#all.map(({ done }) => done))
     await this.servers.close()
   }
 
-  /** The token that manages this datacenter: in the primary the first one, in a secondary that of the federation secret. */
+  /**
+   * Returns a client with this datacenter's management token: the bootstrap token in the primary, the replication token
+   * in a secondary.
+   */
   management(): HttpClient {
     const { bootstrapToken, replicationToken } = this.names
     return this.servers.as({ tokenIn: isSecondary(this.settings) ? replicationToken : bootstrapToken })
   }
 
-  /** Deletes the tokens that pods have left which log in with a method. @param namespace - theirs; without it, any */
+  /**
+   * Starts a task that deletes the ACL tokens left behind by pods that logged in with `method`.
+   * @param namespace - the pods' namespace; by default all namespaces
+   */
   forgetTokens(whose: string, method: string, query: ListQuery, namespace?: string): void {
     if (!this.settings.acls.manage) return
     const { api, clock } = this.dependencies
     const pods = async () => (await api.list<Pod>(PODS, namespace, query)).items
-    this.start(`tokens that ${whose} have left`, LEFT_TOKENS_MS, async () => {
+    this.start(`orphaned tokens of ${whose}`, LEFT_TOKENS_MS, async () => {
       await this.accessHere.promise
       await deleteLeftTokens(this.management(), method, pods, clock)
     })

@@ -1,5 +1,5 @@
 /**
- * Events: what `kubectl describe` and `kubectl get events` show of what the controller found wrong, and of its end.
+ * Reports reconcile failures and recoveries as Kubernetes Events, shown by `kubectl describe` and `kubectl get events`.
  */
 import { createHash } from 'node:crypto'
 import { type Clock, HanseError, type Logger, messageOf } from '#base'
@@ -7,9 +7,9 @@ import type { KubeApi, KubeObject, ObjectMeta, Resource } from '../api/kube-api.
 import { EVENTS, kubeTime } from '../api/resources.ts'
 
 const COMPONENT = 'hanse-controller'
-/** Stands between what is wrong and what to do. */
+/** Separates the problem from the hint in a message. */
 const REMEDY = '; remedy: '
-/** Longest message that Kubernetes takes. */
+/** Kubernetes' limit on the length of an Event message. */
 const MAX_MESSAGE_CHARACTERS = 1_000
 
 interface Event extends KubeObject {
@@ -31,10 +31,10 @@ export interface EventsDependencies {
 }
 
 /**
- * Tells what keeps a duty from being done, or (undefined) that nothing does any more.
+ * Reports that a reconcile task is failing or, if `problem` is undefined, that it has recovered.
  *
- * Each duty has one event, which says how it stands now: since when it is not right in `firstTimestamp`, whichever controller
- * found it, and when that was last seen in `lastTimestamp`.
+ * Each task has a single Event with its current state. `firstTimestamp` is when the failure began, whichever replica
+ * saw it first, and `lastTimestamp` is when it was last seen.
  */
 export async function tellProblem(
   { resource, metadata }: EventTarget,
@@ -67,17 +67,17 @@ export async function tellProblem(
       count: before?.type === type ? (before.count ?? 0) + 1 : 1,
     })
   } catch (error) {
-    log.debug('an event could not be written', { error: messageOf(error) })
+    log.debug('failed to write a Kubernetes Event', { error: messageOf(error) })
   }
 }
 
 function messageFor(duty: string, problem: unknown): string {
   const hint = problem instanceof HanseError && problem.hint ? `${REMEDY}${problem.hint}` : ''
-  const text = problem === undefined ? 'right again' : `${messageOf(problem)}${hint}`
+  const text = problem === undefined ? 'reconciled' : `${messageOf(problem)}${hint}`
   return `${duty}: ${text}`.slice(0, MAX_MESSAGE_CHARACTERS)
 }
 
-/** What a message says: which duty, what is wrong, what to do. */
+/** Parses an Event message into the task name, the problem and the hint. */
 export function readMessage(message: string): { readonly duty: string; readonly text: string; readonly hint?: string } {
   const [duty = ''] = message.split(': ')
   const [text = '', hint] = message.slice(duty.length + 2).split(REMEDY)

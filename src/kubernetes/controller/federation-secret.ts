@@ -1,5 +1,6 @@
 /**
- * The federation secret: all that a secondary needs of this primary, kept true while certificates, keys and addresses change.
+ * Reconciles the federation secret, which holds everything a secondary needs from this primary, as certificates, keys
+ * and addresses change.
  */
 import { formatHostPort } from '#base'
 import type { SecretNames } from '../api/object-names.ts'
@@ -9,11 +10,11 @@ import type { Secrets } from './secrets.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
- * Writes the Secret when all that it holds is there.
+ * Writes the Secret once all its values are available.
  *
- * @param gateways - those of this datacenter; at least one has to be known
- * @param gossipKey - that the servers use; undefined: that of its Secret
- * @throws SECRET_MISSING naming what is not there yet
+ * @param gateways - this datacenter's mesh gateways; at least one is required
+ * @param gossipKey - the key that the servers use; if undefined, the key is read from its Secret
+ * @throws SECRET_MISSING naming the value that is not available yet
  */
 export async function keepFederationSecret(
   { datacenter, acls }: ControllerSettings,
@@ -24,7 +25,7 @@ export async function keepFederationSecret(
 ): Promise<void> {
   const addresses = [...new Set(gateways.map(({ wan }) => formatHostPort(wan.host, wan.port)))].sort()
   if (addresses.length === 0)
-    throw kubernetesError('GATEWAY_NO_ADDRESS', { service: 'mesh-gateway', reason: 'no pod runs yet' })
+    throw kubernetesError('GATEWAY_NO_ADDRESS', { service: 'mesh-gateway', reason: 'no pod is running yet' })
   await secrets.write(names.federation, {
     caCert: secrets.needed(names.caCert),
     caKey: secrets.needed(names.caKey),

@@ -1,5 +1,5 @@
 /**
- * Where other datacenters reach the mesh gateways: from the Service, from the node, or as the values say. Pure.
+ * Determines the WAN address of mesh gateways from the Service, the node or the Helm values. No I/O.
  */
 import type { HostPort } from '#base'
 import type { Pod, Service } from '../api/resources.ts'
@@ -7,9 +7,9 @@ import { kubernetesError } from '../errors.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
- * The address of one gateway's pod as other datacenters dial it.
+ * Returns the address at which other datacenters reach a gateway pod.
  *
- * @throws GATEWAY_NO_ADDRESS while there is none: a load balancer gets its own some time after the Service
+ * @throws GATEWAY_NO_ADDRESS while there is none, e.g. until the load balancer has been provisioned
  */
 export function wanAddress(
   { wanAddress, port }: ControllerSettings['meshGateway'],
@@ -21,27 +21,30 @@ export function wanAddress(
     case 'Static':
       return given(wanAddress.static, 'meshGateway.wanAddress.static')
     case 'NodeIP':
-      return given(pod?.status?.hostIP, 'the address of the node')
+      return given(pod?.status?.hostIP, 'the node IP')
     case 'NodeName':
-      return given(pod?.spec?.nodeName, 'the name of the node')
+      return given(pod?.spec?.nodeName, 'the node name')
     default:
       return serviceAddress(service, pod)
   }
 }
 
-/** Where a Service is reached from as far outside as its type allows. @throws GATEWAY_NO_ADDRESS while there is no such place */
+/**
+ * Returns the most external address that the Service's type offers.
+ * @throws GATEWAY_NO_ADDRESS while there is none
+ */
 export function serviceAddress(service: Service | undefined, pod: Pod | undefined): HostPort {
-  if (service === undefined) throw noAddress(service, 'it is not there')
+  if (service === undefined) throw noAddress(service, 'it does not exist')
   const [first] = service.spec?.ports ?? []
   if (first === undefined) throw noAddress(service, 'it has no port')
   switch (service.spec?.type) {
     case 'LoadBalancer': {
       const [ingress] = service.status?.loadBalancer?.ingress ?? []
-      return addressOf(service, ingress?.ip || ingress?.hostname, 'the address of its load balancer', first.port)
+      return addressOf(service, ingress?.ip || ingress?.hostname, 'its load balancer address', first.port)
     }
     case 'NodePort':
       if (first.nodePort === undefined) throw noAddress(service, 'it has no nodePort')
-      return addressOf(service, pod?.status?.hostIP, 'the address of the node', first.nodePort)
+      return addressOf(service, pod?.status?.hostIP, 'the node IP', first.nodePort)
     default:
       return addressOf(service, service.spec?.clusterIP, 'its clusterIP', first.port)
   }

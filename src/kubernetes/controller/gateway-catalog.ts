@@ -1,8 +1,8 @@
 /**
- * The gateways of this cluster in the catalog: a service instance for each pod, with the address at which others reach it now,
- * passing while Kubernetes says that the pod is ready.
+ * Registers this cluster's gateways in the catalog: one service instance per pod, with its current address and a health
+ * check that mirrors pod readiness.
  *
- * They stand on a node of their own for each node of Kubernetes, `<node>-virtual`, because no agent answers for it.
+ * No agent runs for them, so they are registered on a synthetic node per Kubernetes node, `<node>-virtual`.
  */
 import { formatHostPort, type HostPort } from '#base'
 import { type HttpClient, instancesOf, listOf } from '#client'
@@ -12,14 +12,14 @@ import { kubernetesError } from '../errors.ts'
 import { serviceAddress, wanAddress } from './gateway-addresses.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
-/** What the instances of a gateway have in common. */
+/** The service that a gateway's instances belong to. */
 export interface GatewayService {
-  /** As the catalog has it: `mesh-gateway`, … */
+  /** The service kind in the catalog, e.g. `mesh-gateway`. */
   readonly kind: string
   readonly name: string
 }
 
-/** A gateway as it stands in the catalog. */
+/** One gateway pod as a catalog instance. */
 export interface GatewayInstance {
   readonly node: string
   readonly nodeAddress: string
@@ -30,13 +30,13 @@ export interface GatewayInstance {
 }
 
 const READY_CHECK = 'Kubernetes Readiness Check'
-/** How the ID of this check begins, which no other has. */
+/** ID prefix that is unique to this check. */
 const READY_CHECK_ID = 'kubernetes-readiness/'
-/** Marks what the controller registered, and may take out again. */
+/** Service meta key that marks instances the controller registered and may deregister. */
 const MANAGED = 'hanse-kubernetes'
 
 /**
- * The mesh gateways that pods make.
+ * Converts mesh gateway pods to catalog instances.
  *
  * @throws GATEWAY_NO_ADDRESS while other datacenters cannot reach them
  */
@@ -49,9 +49,9 @@ export function gatewayInstances(
 }
 
 /**
- * The instances of an ingress or terminating gateway.
+ * Converts the pods of an ingress or terminating gateway to catalog instances.
  *
- * @param service - by which others reach an ingress gateway; nobody waits until it has an address outside of the cluster
+ * @param service - an ingress gateway's Service; the pod address is used until the Service has an external address
  */
 export function edgeInstances(
   { ports }: EdgeGateway,
@@ -71,8 +71,8 @@ export function edgeInstances(
 }
 
 /**
- * One for each pod; one without an address yet is not there. A pod that ends is ready while no other is, as it is for Kubernetes'
- * own Services: it takes connections until its end.
+ * Returns one instance per pod that has an IP. As in Kubernetes Services, a terminating pod counts as ready while no
+ * other pod is, since it accepts connections until it exits.
  */
 function instancesIn(
   pods: readonly Pod[],
@@ -100,7 +100,7 @@ function instancesIn(
 }
 
 /**
- * Registers these instances, and deregisters all others of the gateway that the controller has registered.
+ * Registers these instances, and deregisters the gateway's other controller-managed instances.
  *
  * @throws GATEWAY_NAME_TAKEN
  */
@@ -111,7 +111,8 @@ export async function keepGatewaysInCatalog(
 ): Promise<void> {
   const all = await client.get(instancesOf(service.name))
   const held = all.filter(isManaged)
-  // Who calls a service must not get to a gateway that comes later. One that is there is kept, whoever takes its name.
+  // A new gateway must not capture the traffic of an existing service with the same name. An already registered gateway
+  // stays, even if a service takes its name later.
   const isNew = held.length === 0 && service.kind !== 'mesh-gateway'
   if (isNew && all.some(({ ServiceKind }) => ServiceKind !== service.kind)) {
     throw kubernetesError('GATEWAY_NAME_TAKEN', { name: service.name })
@@ -128,16 +129,16 @@ export async function keepGatewaysInCatalog(
 }
 
 /**
- * Deregisters what the controller has registered of gateways that are no longer wanted.
+ * Deregisters the controller-managed instances of gateways that should no longer exist.
  *
- * @param namesOf - says which are wanted; it is asked last, because new ones may have come meanwhile
+ * @param namesOf - returns the desired gateways; called as late as possible, because new ones may appear meanwhile
  */
 export async function forgetOtherGateways(client: HttpClient, namesOf: () => readonly string[]): Promise<void> {
   const filter = `CheckID matches "^${READY_CHECK_ID}"`
   const checks = await client.get({ path: '/v1/health/state/any', kind: listOf(HealthCheck) }, { query: { filter } })
   for (const name of new Set(checks.map(({ ServiceName }) => ServiceName))) {
     if (name === '' || namesOf().includes(name)) continue
-    // Others can give a check such an ID too: pods do in a namespace of that name.
+    // The check ID alone is not proof: pods in a namespace with that name get the same prefix.
     const instances = (await client.get(instancesOf(name))).filter(isManaged)
     for (const { Node, ServiceID } of instances) {
       if (!namesOf().includes(name)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
@@ -145,11 +146,14 @@ export async function forgetOtherGateways(client: HttpClient, namesOf: () => rea
   }
 }
 
-/** A pod can copy the mark into its own metadata, but it cannot be of a gateway's kind. */
+/** A pod can copy the meta key into its own metadata, but it cannot register with a gateway kind. */
 const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
   ServiceKind.endsWith('-gateway') && ServiceMeta?.[MANAGED] !== undefined
 
-/** Says all that was registered, so that a look at the service tells whether anything is to be done. */
+/**
+ * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
+ * needed.
+ */
 const versionOf = ({ lan, wan, ready }: GatewayInstance): string =>
   `${formatHostPort(lan.host, lan.port)} ${formatHostPort(wan.host, wan.port)} ${ready ? 'passing' : 'critical'}`
 

@@ -1,5 +1,5 @@
 /**
- * The duties of the controller about gateways: which there are, with rights, in the catalog, and what they left.
+ * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { gossipKeyInUse } from '#federation'
@@ -42,7 +42,6 @@ export class GatewayDuties {
     this.#podNamespacesKnown = new Latch(duties.dependencies.signal)
   }
 
-  /** Starts them. */
   start(): void {
     const { meshGateway, apiGateways, injection, acls } = this.#duties.settings
     if (meshGateway.enabled) this.#followMeshGateways()
@@ -53,7 +52,7 @@ export class GatewayDuties {
     else this.#apiGatewaysKnown.resolve()
   }
 
-  /** Sets the namespaces whose pods each service has: a route needs a ReferenceGrant for those of others. */
+  /** Sets the namespaces of each service's pods. A route needs a ReferenceGrant for pods in other namespaces. */
   setPodNamespaces(namespaces: ServiceNamespaces): void {
     this.#podNamespacesKnown.resolve()
     if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
@@ -105,7 +104,7 @@ export class GatewayDuties {
     if (secret !== undefined) this.#duties.secrets.onChange(() => secret.trigger())
   }
 
-  /** Keeps all other gateways in the catalog. */
+  /** Registers ingress, terminating and API gateways in the catalog. */
   #followEdgeGateways(): Reconciler | undefined {
     const { name: prefix, namespace, release, gateways, apiGateways } = this.#duties.settings
     if (gateways.length === 0 && !apiGateways.enabled) return undefined
@@ -113,13 +112,13 @@ export class GatewayDuties {
     const onChange = () => duty.trigger()
     const pods = new ObjectCache<Pod>({ resource: PODS, ...query, onChange }, this.#duties.dependencies)
     const services = new ObjectCache<Service>({ resource: SERVICES, ...query, onChange }, this.#duties.dependencies)
-    const duty = this.#duties.start('gateways at the edge of the mesh in the catalog', 30 * SECOND_MS, async () => {
+    const duty = this.#duties.start('edge gateways in the catalog', 30 * SECOND_MS, async () => {
       await Promise.all([pods.ready, services.ready, this.#duties.accessHere.promise])
       const problems: unknown[] = []
       for (const gateway of this.atEdge) {
         const own = pods.all.filter(({ metadata }) => metadata.labels?.['gateway'] === gateway.name)
         const instances = edgeInstances(gateway, own, services.get(`${prefix}-${gateway.name}`))
-        // One that cannot be registered does not keep the others.
+        // A failure for one gateway must not block the others.
         await keepGatewaysInCatalog(this.#duties.servers.as('local'), gateway, instances).catch((error: unknown) =>
           problems.push(error),
         )
@@ -129,19 +128,19 @@ export class GatewayDuties {
     return duty
   }
 
-  /** Those that the values list, and those that objects of the Gateway API ask for. */
+  /** The gateways listed in the Helm values, plus those defined through the Gateway API. */
   get atEdge(): readonly EdgeGateway[] {
     return [...this.#duties.settings.gateways, ...(this.#apiGateways?.wanted ?? [])]
   }
 
-  /** Takes out what gateways have left that are no longer wanted. */
+  /** Cleans up the tokens and catalog entries of gateways that no longer exist. */
   #forgetGateways(): Reconciler {
     const { meshGateway, namespace, release } = this.#duties.settings
     const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
     this.#duties.forgetTokens('gateways', COMPONENT_METHOD, { labelSelector }, namespace)
-    return this.#duties.start('gateways that are gone', HOUR_MS, async () => {
+    return this.#duties.start('the cleanup of deleted gateways', HOUR_MS, async () => {
       await this.#duties.accessHere.promise
-      // Those that are not known yet must not be taken for gone.
+      // Wait for the initial plan, or API gateways would be mistaken for deleted ones.
       await this.#apiGatewaysKnown.promise
       const names = () => [
         ...(meshGateway.enabled ? [meshGateway.service] : []),
@@ -151,7 +150,10 @@ export class GatewayDuties {
     })
   }
 
-  /** Runs the gateways that objects of the Gateway API ask for. @param dependents - look again when there are others */
+  /**
+   * Starts the Gateway API tasks.
+   * @param dependents - reconcilers to trigger when the set of gateways changes
+   */
   #followGatewayApi(dependents: readonly (Reconciler | undefined)[]): void {
     const gateways = new ApiGateways(this.#duties.settings, this.#duties.dependencies, () => this.#planning?.trigger())
     this.#apiGateways = gateways

@@ -1,8 +1,8 @@
 /**
- * The gossip key: its Secret holds the one that the servers use.
+ * Reconciles the gossip encryption key's Secret with the key that the servers use.
  *
- * Servers keep their keys themselves, and a change goes from one to the other by gossip (`hanse keyring`). New servers and other
- * datacenters begin with the key in the Secret: with a wrong one they would never join.
+ * Servers store their own keyring, and key rotations spread by gossip (`hanse keyring`). New servers and other
+ * datacenters start with the key in the Secret, and could never join with a stale one.
  */
 import { randomBytes } from 'node:crypto'
 import { HanseError, type Logger } from '#base'
@@ -18,17 +18,18 @@ const newKey = () => randomBytes(KEY_BYTES).toString('base64')
 
 export interface GossipKeyDependencies {
   readonly secrets: Secrets
-  /** A client that may read the keyring; undefined while nobody can log in yet. */
+  /** A client that can read the keyring; undefined until ACL login works. */
   readonly servers: () => HttpClient | undefined
-  /** Whether a server has started with the Secret, and so has a key. */
+  /** Whether a server has started with the Secret, and so already has a key. */
   readonly isTaken: () => Promise<boolean>
   readonly log: Logger
 }
 
 /**
- * Draws a key where there is none yet, and writes back the one in use where the Secret has lost it.
+ * Generates a key if there is none yet, and restores the key in use if the Secret has lost it.
  *
- * @throws GOSSIP_KEY_DIFFERS for a Secret that somebody else keeps; GOSSIP_KEY_UNKNOWN while servers run that cannot be asked
+ * @throws GOSSIP_KEY_DIFFERS for a user-managed Secret; GOSSIP_KEY_UNKNOWN while servers are running but cannot be
+ *   queried
  */
 export async function keepGossipKey(
   settings: ControllerSettings,
@@ -49,10 +50,15 @@ export async function keepGossipKey(
   if (inUse === undefined || inUse === held) return
   if (!isOwn) throw kubernetesError('GOSSIP_KEY_DIFFERS', { secret, key: secretKey, isReceived: isSecondary(settings) })
   await write(inUse)
-  log.info('the gossip key that the servers use was written to its Secret, which had another one or none', { secret })
+  log.info('restored the gossip key in its Secret, which was missing or did not match the key that the servers use', {
+    secret,
+  })
 }
 
-/** @returns undefined where the servers do not encrypt yet, or a primary of an earlier release does not let a secondary ask */
+/**
+ * @returns undefined if the servers do not encrypt gossip yet, or if a primary on an earlier release denies the
+ *   secondary's request
+ */
 async function keyOf(client: HttpClient, isOfSecondary: boolean): Promise<string | undefined> {
   try {
     return await gossipKeyInUse(client)

@@ -1,24 +1,24 @@
 /**
- * Servers that Kubernetes would not replace. It begins an upgrade with the last pod of a StatefulSet and waits until that one is
- * ready; but the servers that found a datacenter become ready together. Pure.
+ * Detects a stuck StatefulSet rollout of the servers. Kubernetes updates the last pod first and waits for it to become
+ * ready, but servers that are bootstrapping a datacenter only become ready together. No I/O.
  *
  * Source: "Forced rollback", https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/
  */
 import { isReady, type Pod } from '../api/resources.ts'
 
 const REVISION = 'controller-revision-hash'
-/** How many servers the datacenter was to have when the pod was made. */
+/** Annotation with the desired server count at the time the pod was created. */
 const SERVERS = 'hanse/servers'
-/** How long no server must have been ready; a shorter time may be the replacement of a leader. */
+/** How long all servers must have been unready. A shorter outage may just be a leader election. */
 const UNREADY_MS = 20_000
-/** A server that runs for so long has read its configuration. */
+/** A server that has been running this long has loaded its configuration. */
 const STARTED_MS = 5_000
 
 /**
- * Finds the pods of the earlier revision that hold an upgrade up. Deleting them loses nothing: either no server serves at all, or
- * there was only this one, and the servers that are to join it wait for it because it has the data.
+ * Finds the old-revision pods that block a rollout. Deleting them is safe: either no server is serving at all, or this
+ * was the only server and the new ones are waiting for it because it has the data.
  *
- * @param pods - of all servers
+ * @param pods - all server pods
  */
 export function heldUpServers(pods: readonly Pod[], nowMs: number): readonly Pod[] {
   const last = pods.toSorted((a, b) => numberOf(b) - numberOf(a))[0]

@@ -1,5 +1,6 @@
 /**
- * A precondition that reconcilers wait for, such as "components can log in". Waiting ends when the leader's term does.
+ * A precondition that reconcilers wait for, such as "components can log in". Waits are canceled when the leadership
+ * term ends.
  */
 import { untilAborted } from '#base'
 import { externalWait } from '../api/progress.ts'

@@ -1,8 +1,8 @@
 /**
- * Which of several controllers works: the one that holds the Lease. The others wait, and take over when it is given up or
- * no longer renewed.
+ * Leader election between controller replicas, using a Kubernetes Lease. Standby replicas take over when the Lease is
+ * released or expires.
  *
- * The age of a renewal is measured by our own clock, from when we saw it change: clocks of nodes differ.
+ * Node clocks can be skewed, so the age of a renewal is measured on the local clock, from when the change was observed.
  *
  * Source: the Lease API, https://kubernetes.io/docs/concepts/architecture/leases/
  */
@@ -10,26 +10,26 @@ import { aborted, type Clock, type Logger, messageOf, sleep } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
 import { LEASES, type Lease } from '../api/resources.ts'
 
-/** How long the Lease counts after it was renewed. */
+/** How long the Lease is valid after a renewal. */
 export const LEASE_SECONDS = 15
 const RENEW_MS = 5_000
-/** Without a renewal for so long we stop working, before others may begin. */
+/** The leader steps down after this long without a renewal, before another replica can take over. */
 const GIVE_UP_MS = 10_000
-/** How often who waits looks at the Lease. */
+/** How often a standby replica polls the Lease. */
 const LOOK_MS = 2_000
 /** How soon a failed renewal is retried. */
 const RETRY_MS = 1_000
 /** How long work may take to stop before the election continues without it. */
 const STOP_TIMEOUT_MS = 5_000
 
-/** Which Lease says who leads, and who we are. */
+/** The Lease to compete for, and this replica's identity. */
 export interface LeaderOptions {
   readonly namespace: string
   /** Name of the Lease. */
   readonly name: string
-  /** Who we are: the name of the pod. */
+  /** The name of this pod. */
   readonly identity: string
-  /** Called whenever somebody else leads, or nobody can be asked. */
+  /** Called whenever another replica is the leader or the Lease cannot be read. */
   readonly onFollowing?: () => void
 }
 
@@ -45,9 +45,10 @@ interface SeenLease {
 }
 
 /**
- * Waits for the Lease, works until it is lost or the signal is aborted, and begins again.
+ * Acquires the Lease, runs `work` until the Lease is lost or the signal aborts, and repeats.
  *
- * @param work - is given a signal that ends it; the Lease is given up when it has ended, or has failed to end in time
+ * @param work - must stop when its signal aborts; the Lease is released once it has stopped or the stop timeout has
+ *   passed
  */
 export async function whileLeading(
   options: LeaderOptions,
@@ -64,11 +65,11 @@ export async function whileLeading(
       await sleep(clock, LOOK_MS, signal).catch(() => undefined)
       continue
     }
-    log.info('this controller leads', { identity: options.identity })
+    log.info('this controller is now the leader', { identity: options.identity })
     const lost = new AbortController()
     const ended = AbortSignal.any([signal, lost.signal])
     const renewing = election.renew(heldMs, ended).catch((error) => {
-      log.warn('the Lease of the leader was lost', { error: messageOf(error) })
+      log.warn('lost the leader Lease', { error: messageOf(error) })
       lost.abort(error)
     })
     try {
@@ -76,7 +77,7 @@ export async function whileLeading(
         log.error('the reconcilers did not stop in time and are abandoned', { timeoutMs: STOP_TIMEOUT_MS })
       }
     } finally {
-      lost.abort(new Error('the work has ended'))
+      lost.abort(new Error('the leadership term has ended'))
       await renewing
       await election.release()
     }
@@ -104,7 +105,10 @@ class Election {
     this.#dependencies = dependencies
   }
 
-  /** Takes the Lease if it is free. @returns since when it counts, by our clock; undefined where it is not ours */
+  /**
+   * Acquires the Lease if it is free.
+   * @returns the local time from which the Lease is valid; undefined if it was not acquired
+   */
   async acquired(signal: AbortSignal): Promise<number | undefined> {
     const { clock, log } = this.#dependencies
     const api = this.#dependencies.api.until(signal)
@@ -112,7 +116,7 @@ class Election {
     try {
       const lease = await api.get<Lease>(LEASES, name, namespace)
       if (lease !== undefined && !this.#isFree(lease)) return undefined
-      // Others count from when they see it, which may be long before the answer is here.
+      // Count from when the request is sent: other replicas may see the write long before the response arrives.
       const sentMs = clock.nowMs()
       const written =
         lease === undefined
@@ -120,16 +124,16 @@ class Election {
           : await api.replace(LEASES, this.#held(lease))
       return written === undefined || clock.nowMs() - sentMs > GIVE_UP_MS ? undefined : sentMs
     } catch (error) {
-      if (!signal.aborted) log.warn('the Lease of the leader cannot be read', { error: messageOf(error) })
+      if (!signal.aborted) log.warn('failed to acquire the leader Lease', { error: messageOf(error) })
       return undefined
     }
   }
 
   /**
-   * Renews until the signal is aborted.
+   * Renews the Lease until the signal aborts.
    *
-   * @param heldMs - since when the Lease counts
-   * @throws when the Lease is another's, or was not renewed in time, whether Kubernetes refuses, is away or says nothing
+   * @param heldMs - the local time from which the Lease is valid
+   * @throws if another replica holds the Lease, or if renewal misses the deadline for any reason
    */
   async renew(heldMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#dependencies
@@ -137,7 +141,7 @@ class Election {
     let pauseMs = RENEW_MS
     while (!signal.aborted) {
       const leftMs = renewedMs + GIVE_UP_MS - clock.nowMs()
-      if (leftMs <= 0) throw new Error(`it was not renewed for ${GIVE_UP_MS / 1_000} s`)
+      if (leftMs <= 0) throw new Error(`the Lease was not renewed for ${GIVE_UP_MS / 1_000} s`)
       await sleep(clock, Math.min(pauseMs, leftMs), signal).catch(() => undefined)
       if (signal.aborted) return
       const over = new AbortController()
@@ -149,7 +153,11 @@ class Election {
     }
   }
 
-  /** Renews once. @returns since when it counts; undefined where that failed @throws TakenError */
+  /**
+   * Renews the Lease once.
+   * @returns the local time from which the Lease is valid; undefined on failure
+   * @throws TakenError
+   */
   async #renewed(signal: AbortSignal): Promise<number | undefined> {
     const { clock, log } = this.#dependencies
     const api = this.#dependencies.api.until(signal)
@@ -161,12 +169,12 @@ class Election {
       return (await api.replace(LEASES, this.#held(lease))) === undefined ? undefined : sentMs
     } catch (error) {
       if (error instanceof TakenError) throw error
-      log.debug('the Lease of the leader was not renewed', { error: messageOf(error) })
+      log.debug('failed to renew the leader Lease', { error: messageOf(error) })
       return undefined
     }
   }
 
-  /** Lets the next one begin at once. */
+  /** Releases the Lease, so that another replica can take over immediately. */
   async release(): Promise<void> {
     const { clock, log } = this.#dependencies
     const { name, namespace, identity } = this.#options
@@ -178,7 +186,7 @@ class Election {
       if (lease?.spec?.holderIdentity !== identity) return
       await api.replace(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } })
     } catch (error) {
-      log.debug('the Lease of the leader was not given up, and ends by itself', { error: messageOf(error) })
+      log.debug('failed to release the leader Lease; it will expire', { error: messageOf(error) })
     } finally {
       timer.cancel()
     }
@@ -212,9 +220,9 @@ class Election {
 
 class TakenError extends Error {
   constructor(holder: string) {
-    super(`it is held by "${holder}"`)
+    super(`the Lease is held by "${holder}"`)
   }
 }
 
-/** Writes a time as Kubernetes does where it has microseconds. */
+/** Formats a Kubernetes MicroTime. */
 const microTime = (wallMs: number): string => new Date(wallMs).toISOString().replace('Z', '000Z')

@@ -1,12 +1,12 @@
 /**
- * The services outside of the mesh that terminating gateways take calls for. A gateway gets the certificates of those alone that it
- * may write, so its rights follow its config entry.
+ * Finds the external services linked to each terminating gateway. A gateway only gets certificates for services that it
+ * has write permission on, so its ACL policy must track its config entry.
  */
 import { type HttpClient, listOf, segment } from '#client'
 import { GatewayService } from '#codec'
 import type { ControllerSettings } from './settings.ts'
 
-/** Names of services, by the gateway that they are behind. */
+/** Linked service names by gateway name. */
 export type LinkedServices = Readonly<Record<string, readonly string[]>>
 
 const servicesBehind = (gateway: string) => ({
@@ -14,7 +14,7 @@ const servicesBehind = (gateway: string) => ({
   kind: listOf(GatewayService),
 })
 
-/** Asks which they are now, for each terminating gateway. */
+/** Queries the current linked services of each terminating gateway. */
 export async function linkedServices(
   client: HttpClient,
   { gateways }: Pick<ControllerSettings, 'gateways'>,

@@ -1,8 +1,9 @@
 /**
- * Whether the primary can ask the Kubernetes API of a secondary who logs in there, found before a component needs it.
+ * Checks that the primary can verify logins against a secondary's Kubernetes API, before a component depends on it.
  *
- * The probe is a login with the account by which servers ask Kubernetes. No binding rule applies to it, so the servers refuse it
- * once Kubernetes has answered, and make no token. Both datacenters probe, so that either one shows the problem.
+ * The probe logs in with the ServiceAccount that the servers use for TokenReviews. No binding rule matches it, so after
+ * a successful TokenReview the servers deny the login and create no token. Both datacenters probe, so the problem is
+ * visible in either.
  */
 import { authMethodNamed, type HttpClient, LOGIN, listOf } from '#client'
 import { ACLAuthMethodListStub } from '#codec'
@@ -11,21 +12,24 @@ import { COMPONENT_METHOD } from './acl-objects.ts'
 
 const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: listOf(ACLAuthMethodListStub) } as const
 const OF_SECONDARY = `${COMPONENT_METHOD}-`
-/** How servers refuse a valid token to which no binding rule applies. */
+/** The servers' response to a valid token that matches no binding rule. */
 const GOOD = /Permission denied$/
-/** The text before the reason. It names the auth method, which does not help a reader who thinks of datacenters. */
+/** The error prefix that names the auth method. It is stripped, because the message names datacenters instead. */
 const PREAMBLE = /^.*auth method "[^"]*"(?: refused the bearer token)?: /s
 
 interface Probe {
   /** The datacenter where the auth method is. */
   readonly primary: string
-  /** Whose API is asked. */
+  /** The datacenter whose Kubernetes API is called. */
   readonly secondary: string
-  /** A token of the secondary's cluster. */
+  /** A ServiceAccount token from the secondary's cluster. */
   readonly jwt: string
 }
 
-/** Lets the servers of the primary ask the Kubernetes API of a secondary about a login. @throws LOGINS_UNCHECKED */
+/**
+ * Makes the primary's servers verify a login against a secondary's Kubernetes API.
+ * @throws LOGINS_UNCHECKED
+ */
 export async function probeLogin(client: HttpClient, { primary, secondary, jwt }: Probe): Promise<void> {
   const method = `${OF_SECONDARY}${secondary}`
   const body = { AuthMethod: method, BearerToken: jwt }
@@ -35,7 +39,7 @@ export async function probeLogin(client: HttpClient, { primary, secondary, jwt }
   if (answer.status !== 200) {
     throw kubernetesError('LOGINS_UNCHECKED', { primary, secondary, method, reason: text.replace(PREAMBLE, '') })
   }
-  // Somebody has made a binding rule for this account: the token is given back.
+  // An operator has added a binding rule for this account, so a token was issued: log out again.
   const { SecretID } = client.decode(LOGIN, answer, 'POST')
   await client.expect('POST', '/v1/acl/logout', { token: SecretID })
 }

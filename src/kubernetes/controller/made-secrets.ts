@@ -1,8 +1,8 @@
 /**
- * Which Secrets of a namespace a release has made: those alone are its own to delete.
+ * Determines which Secrets a release created, since it may delete only those. No I/O.
  *
- * Kubernetes notes in each object who has written it. Labels do not tell: they go along when a Secret is copied from one cluster
- * to another, and Consul's own chart puts the same ones on its Secrets. Pure.
+ * Ownership comes from `managedFields`. Labels are unreliable: they are copied along with a Secret between clusters,
+ * and Consul's own chart uses the same ones.
  *
  * Source: "Server-Side Apply", field management, https://kubernetes.io/docs/reference/using-api/server-side-apply/
  */
@@ -10,16 +10,16 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from './settings.ts'
 
-/** Who writes the Secrets of a release, as Kubernetes notes it. */
+/** The field manager name with which a release writes its Secrets. */
 export const writerOf = (release: string): string => `hanse-${release}`
 
-/** kubectl leaves this in whatever a person has applied. */
+/** Annotation that `kubectl apply` adds to user-applied objects. */
 const APPLIED = 'kubectl.kubernetes.io/last-applied-configuration'
 
-/** What Kubernetes notes for a writer that gives no name, as earlier versions did not. */
+/** The field manager that Kubernetes records when the client names none, as earlier versions did. */
 const UNNAMED = 'unknown'
 
-/** Whether the note in a Secret says that a release has made it. */
+/** Whether a Secret's `managedFields` show that the release created it. */
 export function isNotedAsMadeBy(release: string, { metadata }: KubeObject): boolean {
   return (
     metadata.annotations?.[APPLIED] === undefined &&
@@ -28,8 +28,8 @@ export function isNotedAsMadeBy(release: string, { metadata }: KubeObject): bool
 }
 
 /**
- * The same of a Secret without such a note, as earlier versions made them: it has a name that the controller gives with these
- * settings, and nobody else has written it.
+ * Whether an earlier version, which set no field manager, created the Secret: its name is one that the controller
+ * generates with these settings, and no other manager has written to it.
  */
 export function isMadeWith(settings: ControllerSettings, { metadata }: KubeObject): boolean {
   return (
@@ -39,7 +39,7 @@ export function isMadeWith(settings: ControllerSettings, { metadata }: KubeObjec
   )
 }
 
-/** Names of Secrets that the controller makes where they are missing; those that the values name are made by somebody else. */
+/** Names of the Secrets that the controller generates. Secrets named in the Helm values are user-managed. */
 function madeNames(settings: ControllerSettings): readonly string[] {
   const { tls, gossip, acls, federation } = settings
   const names = secretNames(settings)

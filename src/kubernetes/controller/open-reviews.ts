@@ -1,16 +1,16 @@
 /**
- * Admission reviews that are being read and answered. Hundreds of pods are made at once, and each review is small; every pod of the
- * cluster reaches the port, and none may take the controller's memory, or keep others from being answered.
+ * Limits the number and total size of in-flight admission reviews. Hundreds of small reviews can arrive at once, but
+ * any pod can reach the port, and must not be able to exhaust the controller's memory or starve other requests.
  */
 import type { IncomingMessage } from 'node:http'
 
-/** Kubernetes itself changes no more objects at a time than this by default. */
+/** By default, the API server runs no more mutating requests than this at a time. */
 export const MAX_REVIEWS = 256
 const MAX_BYTES = 32 * 1024 * 1024
 
-/** Ends the oldest of too many reviews, and the largest of those that are too large together. */
+/** Evicts the oldest review when there are too many, and the largest when their total size is too high. */
 export class OpenReviews {
-  /** How much of each is here, the oldest first. */
+  /** Bytes received per request, oldest first. */
   readonly #bytes = new Map<IncomingMessage, number>()
   #allBytes = 0
 

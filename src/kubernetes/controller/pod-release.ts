@@ -1,5 +1,5 @@
 /**
- * The settings of a release, as the registration of pods needs them.
+ * Extracts the release settings that pod registration needs.
  */
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
@@ -8,9 +8,9 @@ import { applicationRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
- * The names of API gateways are not reserved: creating a Gateway must not deregister the service of its name.
+ * The names of API gateways are not reserved: creating a Gateway must not deregister a service with the same name.
  *
- * @param client - may read ACL objects
+ * @param client - must be able to read ACL objects
  */
 export function podReleaseOf(settings: ControllerSettings, client: () => HttpClient): PodRelease {
   const { name, namespace, datacenter, acls, meshGateway, gateways } = settings

@@ -1,26 +1,26 @@
 /**
- * The readiness of a controller pod, which has two users.
+ * Readiness of a controller pod, which has to satisfy both the webhook Service and Helm.
  *
- * The webhook's Service needs a ready pod as soon as admission works: the servers may be waiting for a pod that has to be
- * admitted, such as that of a CSI driver. `helm install --wait` must not return before the bootstrap token works and components
- * can log in. So the leader stays unready for the servers only during the first installation, and not while a server pod is
- * stuck without a node: its volume may need such a pod, and that server holds Helm back by itself.
+ * The webhook's Service needs a ready pod as soon as admission works, because the servers may depend on a pod that
+ * needs admission, such as a CSI driver. `helm install --wait` must not return until the bootstrap token works and
+ * components can log in. So the leader waits for the servers only during the first installation, and not while a server
+ * pod is unschedulable: its volume may need such a pod, and that server blocks Helm anyway.
  */
 import type { Pod } from '../api/resources.ts'
 
-/** On the MutatingWebhookConfiguration, which survives a restart of the cluster but not the release. */
+/** Annotation on the MutatingWebhookConfiguration, which survives a cluster restart but is deleted with the release. */
 export const BOOTSTRAPPED = 'hanse/bootstrapped'
 
-/** Longer than provisioning a volume usually takes, so that in an ordinary installation readiness is never granted and withdrawn. */
+/** Longer than volume provisioning usually takes, so that readiness does not flap during a normal installation. */
 const SCHEDULING_MS = 30_000
 
 /** The facts that readiness depends on. */
 export interface ReadinessFacts {
   /** The webhook serves, and the API server has been given its CA. */
   readonly isAdmitting: boolean
-  /** Access control has been set up once, or is not this replica's to wait for. */
+  /** ACLs have been bootstrapped once, or this replica does not need to wait for that. */
   readonly isBootstrapped: boolean
-  /** Undefined where they are not known yet, or no admission of pods depends on readiness. */
+  /** Undefined if not listed yet, or if pod admission does not depend on readiness. */
   readonly serverPods: readonly Pod[] | undefined
 }
 

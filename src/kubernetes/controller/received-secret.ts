@@ -1,6 +1,6 @@
 /**
- * The federation secret as a secondary has got it: whether it is complete, fits what this datacenter is set to, and is of the
- * federation that answers at its addresses.
+ * Validates the federation secret in a secondary: it must be complete, match this datacenter's settings, and belong to
+ * the federation behind its gateway addresses.
  */
 import { type Clock, parseHostPort } from '#base'
 import { createCertificate } from '#codec'
@@ -12,7 +12,7 @@ import type { Secret } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import type { ControllerSettings } from './settings.ts'
 
-/** What this datacenter is set to. */
+/** The local settings that the federation secret must match. */
 export interface Expected {
   readonly datacenter: string
   readonly primaryDatacenter: string
@@ -21,32 +21,32 @@ export interface Expected {
   readonly managesAccess: boolean
 }
 
-/** What a federation secret has to fit, by the settings of the release. */
+/** Derives the expectations for the federation secret from the release's settings. */
 export function expectedOf(settings: ControllerSettings): Expected {
   const { datacenter, domain, primaryDatacenter, acls } = settings
   const encryptsGossip = secretNames(settings).gossipKey.secretName !== ''
   return { datacenter, domain, primaryDatacenter, encryptsGossip, managesAccess: acls.manage }
 }
 
-/** What is wrong with a federation secret, and what to do about it. */
+/** A problem with a federation secret, and its suggested fix. */
 export interface SecretProblem {
   readonly text: string
   readonly hint: string
 }
 
 const DIAL_MS = 5_000
-const EXPORT_ANEW = 'export the Secret from the primary anew, and apply it here'
+const EXPORT_ANEW = 'export the Secret from the primary again and apply it here'
 
 /**
- * Reads the federation secret that somebody has put into the cluster.
+ * Parses a federation secret that was applied to the cluster.
  *
- * @throws SECRET_KEY_MISSING, SECRET_KEY_INVALID, SECRET_NOT_A_MANIFEST; never with a value in the text
+ * @throws SECRET_KEY_MISSING, SECRET_KEY_INVALID, SECRET_NOT_A_MANIFEST; the message never contains a secret value
  */
 export function readReceivedSecret({ metadata, data }: Secret): FederationSecret {
   return parseFederationSecret(JSON.stringify({ kind: 'Secret', data }), metadata.name)
 }
 
-/** What is wrong with a secret, as far as it can be seen without asking anybody. */
+/** Finds the problems that can be detected without network access. */
 export function secretProblems(secret: FederationSecret, expected: Expected, nowMs: number): readonly SecretProblem[] {
   const wrong: SecretProblem[] = secretFlaws(secret, nowMs).map(({ key, reason }) => ({
     text: `${key}: ${reason}`,
@@ -55,13 +55,13 @@ export function secretProblems(secret: FederationSecret, expected: Expected, now
   const { primaryDatacenter } = secret.serverConfig
   if (primaryDatacenter === expected.datacenter) {
     wrong.push({
-      text: `this datacenter and the primary are both called "${primaryDatacenter}"`,
-      hint: 'give each datacenter a name of its own: global.datacenter',
+      text: `this datacenter and the primary are both named "${primaryDatacenter}"`,
+      hint: 'give each datacenter a unique name in global.datacenter',
     })
   } else if (primaryDatacenter !== expected.primaryDatacenter) {
     wrong.push({
-      text: `it is of primary "${primaryDatacenter}", and global.federation.primaryDatacenter says "${expected.primaryDatacenter}"`,
-      hint: 'apply the Secret of the right federation, or correct the value',
+      text: `the secret is from primary "${primaryDatacenter}", but global.federation.primaryDatacenter is "${expected.primaryDatacenter}"`,
+      hint: 'apply the Secret from the correct federation, or correct the value',
     })
   }
   return [...wrong, ...gossipProblems(secret, expected), ...accessProblems(secret, expected)]
@@ -74,13 +74,18 @@ function gossipProblems(
   if (key === undefined && encryptsGossip) {
     return [
       {
-        text: 'it has no gossipEncryptionKey, and gossip is encrypted here',
-        hint: `${EXPORT_ANEW}; if it has none there either, set global.gossipEncryption alike in both`,
+        text: 'the secret has no gossipEncryptionKey, but gossip encryption is enabled here',
+        hint: `${EXPORT_ANEW}; if the key is still missing, use the same global.gossipEncryption setting in both datacenters`,
       },
     ]
   }
   return key !== undefined && !encryptsGossip
-    ? [{ text: 'gossip is encrypted only in the primary', hint: 'set global.gossipEncryption alike in both' }]
+    ? [
+        {
+          text: 'gossip encryption is enabled only in the primary',
+          hint: 'use the same global.gossipEncryption setting in both datacenters',
+        },
+      ]
     : []
 }
 
@@ -88,17 +93,25 @@ function accessProblems({ replicationToken }: FederationSecret, { managesAccess 
   if (replicationToken === undefined && managesAccess) {
     return [
       {
-        text: 'it has no replicationToken, and access control is on here',
-        hint: `${EXPORT_ANEW}; if it has none there either, set global.acls.manageSystemACLs alike in both`,
+        text: 'the secret has no replicationToken, but ACLs are enabled here',
+        hint: `${EXPORT_ANEW}; if the token is still missing, use the same global.acls.manageSystemACLs setting in both datacenters`,
       },
     ]
   }
   return replicationToken !== undefined && !managesAccess
-    ? [{ text: 'access control is on only in the primary', hint: 'set global.acls.manageSystemACLs alike in both' }]
+    ? [
+        {
+          text: 'ACLs are enabled only in the primary',
+          hint: 'use the same global.acls.manageSystemACLs setting in both datacenters',
+        },
+      ]
     : []
 }
 
-/** Checks the Secret in the cluster, and whether the primary knows its authority. @throws SECRET_*, FEDERATION_SECRET_WRONG */
+/**
+ * Validates the Secret, and checks that the primary trusts its CA.
+ * @throws SECRET_*, FEDERATION_SECRET_WRONG
+ */
 export async function checkReceivedSecret(
   found: Secret,
   expected: Expected,
@@ -116,13 +129,13 @@ export async function checkReceivedSecret(
   throw kubernetesError('FEDERATION_SECRET_WRONG', { secret: found.metadata.name, problems, remedy })
 }
 
-/** What the mesh gateways that the secret names say to a server with its authority. */
+/** The result of a TLS handshake with the primary through the secret's mesh gateways, using the secret's CA. */
 export type PrimaryAnswer = { readonly is: 'right' | 'silent' } | ({ readonly is: 'wrong' } & SecretProblem)
 
 /**
- * Calls a server of the primary as one of this datacenter would.
+ * Dials a server in the primary the way a local server would.
  *
- * @returns `silent` where nobody answers: whether they can be reached is for the servers to say
+ * @returns `silent` if no gateway responds; reporting connectivity problems is left to the servers
  */
 export async function primaryAnswer(
   secret: FederationSecret,
@@ -148,8 +161,8 @@ export async function primaryAnswer(
       if (!netError.is(error, 'DIAL_UNKNOWN_CA') && !netError.is(error, 'DIAL_REJECTED')) continue
       return {
         is: 'wrong',
-        text: `the servers behind mesh gateway "${address}" have another certificate authority than its caCert`,
-        hint: `it is of another federation, or older than the authority there: ${EXPORT_ANEW}`,
+        text: `the servers behind mesh gateway "${address}" use a different CA than the secret's caCert`,
+        hint: `the secret is from another federation, or predates the current CA: ${EXPORT_ANEW}`,
       }
     }
   }

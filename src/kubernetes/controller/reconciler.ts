@@ -1,31 +1,34 @@
 /**
- * One duty of the controller: makes a part of the state what it should be, again whenever something it depends on changes,
- * after a failure, and from time to time, because what nobody tells of may have changed as well.
+ * The reconcile loop for one task. It runs when triggered by a change, retries with backoff after a failure, and
+ * resyncs periodically to catch changes that send no notification.
  *
- * Runs never overlap. A failure is told when it has lasted for some seconds, and again from time to time.
+ * Runs never overlap. A failure is reported once it has lasted a few seconds, and then repeated periodically.
  */
 import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, sleep, untilAborted } from '#base'
 import { Progress } from '../api/progress.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 
-/** Other components start only after what a duty makes, and one try costs next to nothing. */
+/** Short, because other components wait for a task's results and an attempt is cheap. */
 const RETRY = { minMs: 100, maxMs: 1_000 }
-/** What is not right for so long is told; before that, duties wait for each other and for servers that start. */
+/** Failures are reported only after this long, since at startup tasks wait for each other and for the servers. */
 const PATIENCE_MS = 5_000
-/** Changes that come together make one run. */
+/** Debounce: changes that arrive together cause one run. */
 const SETTLE_MS = 20
 /** A run is stuck when it has neither finished nor waited for the Kubernetes API or the servers for this long. */
 export const STUCK_AFTER_MS = 120_000
 
-/** Something that is kept as it should be. */
+/** A task that keeps some part of the state as desired. */
 export interface Duty {
-  /** What it keeps, for the log and the status: "the federation secret". */
+  /** The subject of the task in logs and status output, e.g. "the federation secret". */
   readonly name: string
-  /** How often it looks though nothing changed, in milliseconds. */
+  /** The resync interval. */
   readonly everyMs: number
-  /** Makes it right, or throws what keeps it from being so. Does nothing where all is right. */
+  /** Reconciles once, and throws on failure. Must be idempotent. */
   run(signal: AbortSignal): Promise<void>
-  /** Called when the reason of failure changes, and from time to time while it lasts; undefined: it works (again). */
+  /**
+   * Called when the error changes and periodically while it persists; called with undefined on success after a failure
+   * or at the first run.
+   */
   onProblem?(problem: unknown): void
 }
 
@@ -42,7 +45,7 @@ export class Reconciler {
   readonly #done: Promise<void>
   #wanted = Promise.withResolvers<void>()
   readonly #repeatFilter: RepeatFilter
-  /** Whether all was right at the last run; undefined before the first one. */
+  /** Whether the last reported run succeeded; undefined before the first one. */
   #isRight: boolean | undefined
   #failingSinceMs: number | undefined
   /** Undefined between runs. */
@@ -56,7 +59,7 @@ export class Reconciler {
     this.#done = this.#keep()
   }
 
-  /** Something that the duty depends on has changed: it looks again at once. */
+  /** Schedules an immediate run. */
   trigger(): void {
     this.#wanted.resolve()
   }
@@ -70,7 +73,7 @@ export class Reconciler {
     return (this.#progress?.stalledMs ?? 0) > STUCK_AFTER_MS
   }
 
-  /** Resolves when the signal is aborted. A run in flight is abandoned: its clients must be bound to the same signal. */
+  /** Resolves when the signal aborts. A run in flight is abandoned, so its clients must be bound to the same signal. */
   get done(): Promise<void> {
     return this.#done
   }
@@ -111,8 +114,8 @@ export class Reconciler {
       this.#failingSinceMs = undefined
       this.#repeatFilter.forget()
       if (this.#isRight) return
-      // The first time there is nothing new, but an event of another controller may have to be taken back.
-      if (this.#isRight === false) log.info(`${name}: right again`)
+      // The first success is not logged, but is still reported: it may have to clear an Event from a previous leader.
+      if (this.#isRight === false) log.info(`reconciled ${name}`)
       this.#isRight = true
       onProblem?.(undefined)
       return
@@ -120,16 +123,19 @@ export class Reconciler {
     const reason = messageOf(problem)
     this.#failingSinceMs ??= clock.nowMs()
     if (clock.nowMs() - this.#failingSinceMs < PATIENCE_MS) {
-      log.debug(`${name}: waits`, { reason })
+      log.debug(`waiting to reconcile ${name}`, { reason })
       return
     }
     if (!this.#repeatFilter.isDue(reason)) return
-    log.warn(`${name}: not right`, { reason, remedy: problem instanceof HanseError ? problem.hint : undefined })
+    log.warn(`failed to reconcile ${name}`, {
+      reason,
+      remedy: problem instanceof HanseError ? problem.hint : undefined,
+    })
     this.#isRight = false
     onProblem?.(problem)
   }
 
-  /** Resolves at the next trigger, at the end, or after the time. */
+  /** Resolves on the next trigger, on abort, or after the timeout. */
   async #change(atMostMs: number): Promise<void> {
     const { clock, signal } = this.#dependencies
     const waiting = new AbortController()

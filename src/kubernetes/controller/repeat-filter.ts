@@ -1,12 +1,12 @@
 /**
- * Keeps the log and the events free of repetitions: a failure that lasts is reported once in two minutes, not at each attempt,
- * also where its reason alternates or counts the seconds.
+ * Deduplicates log messages and Events: a persistent failure is reported every two minutes instead of on every attempt,
+ * even if its message alternates or contains a changing duration.
  */
 import type { Clock } from '#base'
 
-/** A failure that lasts is reported again after this time, because Kubernetes forgets events. */
+/** A persistent failure is reported again after this time, because Kubernetes Events expire. */
 export const REPEAT_AFTER_MS = 2 * 60_000
-/** How many messages are remembered; above it all are forgotten, and reported once more. */
+/** Maximum number of remembered messages. When it is reached, the set is cleared and each is reported once more. */
 const MAX_TEXTS = 1_024
 const LENGTH_OF_TIME = /\b\d+(?:\.\d+)? ?m?s\b/g
 
@@ -29,7 +29,7 @@ export class RepeatFilter {
     return true
   }
 
-  /** Forgets all messages, so that whatever comes next is new. */
+  /** Clears the history, so that the next message is reported. */
   forget(): void {
     this.#atMs.clear()
   }

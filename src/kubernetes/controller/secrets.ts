@@ -1,8 +1,8 @@
 /**
- * The Secrets of the release's namespace: read from a cache that follows them, made where they are missing.
+ * Reads the release namespace's Secrets from an informer cache, and creates those that are missing.
  *
- * A value that was drawn by chance or signed is never overwritten: what is there may be in use by others. What follows
- * from other Secrets is written again whenever it differs.
+ * Random or signed values are never overwritten, because they may already be in use. Values derived from other Secrets
+ * are rewritten whenever they differ.
  */
 
 import { aborted } from '#base'
@@ -14,13 +14,13 @@ import { kubernetesError } from '../errors.ts'
 import { writerOf } from './made-secrets.ts'
 import type { SecretKey } from './settings.ts'
 
-/** Marks what this program made, as Consul's chart does. */
+/** Label on the Secrets that the controller creates; the same as in Consul's chart. */
 export const MANAGED_BY = { 'managed-by': 'consul-k8s' }
 
-/** Read at a time: each may have 1 MiB, and the controller has memory for some dozens. */
+/** Small, because a Secret can be up to 1 MiB and the controller only has memory for a few dozen. */
 const PAGE_OBJECTS = 20
 
-/** Reads and writes the Secrets of the namespace, and tells of their changes. */
+/** Reads and writes the namespace's Secrets, and notifies listeners of changes. */
 export class Secrets {
   readonly #api: KubeApi
   readonly #namespace: string
@@ -30,8 +30,8 @@ export class Secrets {
   readonly #signal: AbortSignal
 
   /**
-   * @param source - the names of the Secrets to cache (others are dropped, however many and large they are); or an instance whose
-   *   cache is shared, while writes and listeners end with this one's signal
+   * @param source - either the names of the Secrets to cache (all others are dropped), or an instance whose cache to
+   *   share; writes and listeners still stop with this instance's signal
    */
   constructor(
     { namespace, release }: Release,
@@ -65,12 +65,15 @@ export class Secrets {
     void aborted(this.#signal).then(() => this.#listeners.delete(listener))
   }
 
-  /** A value as text; undefined where Secret or key are missing, or nothing was named. */
+  /** Returns a decoded value; undefined if the Secret or key is missing, or if the name is empty. */
   value({ secretName, secretKey }: SecretKey): string | undefined {
     return secretName === '' ? undefined : secretValue(this.#cache.get(secretName), secretKey)
   }
 
-  /** A value that has to be there. @throws SECRET_MISSING */
+  /**
+   * Returns a required value.
+   * @throws SECRET_MISSING
+   */
   needed(key: SecretKey): string {
     const value = this.value(key)
     if (value !== undefined) return value
@@ -86,13 +89,16 @@ export class Secrets {
     return this.get(name) !== undefined
   }
 
-  /** Makes a Secret unless there is one; `values` are made only then. */
+  /** Creates a Secret unless it exists. `values` is called only if it has to be created. */
   async ensure(name: string, values: () => Readonly<Record<string, string>>, type = 'Opaque'): Promise<void> {
     if (this.has(name)) return
     await this.#api.create<Secret>(SECRETS, this.#manifest(name, values(), type), this.#writer)
   }
 
-  /** Makes a Secret hold these values and no others. @throws SECRET_NOT_OWNED */
+  /**
+   * Creates or updates a Secret so that it holds exactly these values.
+   * @throws SECRET_NOT_OWNED
+   */
   async write(name: string, values: Readonly<Record<string, string>>, type = 'Opaque'): Promise<void> {
     const data = secretData(values)
     const there = this.#cache.get(name)
@@ -103,7 +109,7 @@ export class Secrets {
     else await this.#api.replace<Secret>(SECRETS, { ...there, data }, this.#writer)
   }
 
-  /** Every release of the controller has labelled its Secrets. One whose label was removed still has it as a field manager. */
+  /** Every controller version labels its Secrets. If the label was removed, the field manager still shows ownership. */
   #isForeign({ metadata: { labels, managedFields = [] } }: Secret): boolean {
     if (labels?.['managed-by'] === MANAGED_BY['managed-by']) return false
     return managedFields.length > 0 && managedFields.every(({ manager }) => manager !== this.#writer)
