@@ -1,6 +1,6 @@
 # One image for servers, controller and gateways, with the commands `hanse` and `consul`.
 #
-#   docker build -t hanse:0.1.0 .
+#   docker build -t "hanse:$(node -p 'require("./package.json").version')" .
 
 FROM node:24-bookworm-slim AS build
 WORKDIR /build

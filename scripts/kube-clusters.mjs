@@ -4,14 +4,14 @@
  * Without more they are made by the harness in `KUBE_HARNESS` and removed at the end. `--contexts a,b` takes any two clusters of the
  * own kubeconfig instead, with or without a harness; those that it did not make must be able to pull the image, or have it.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
 import { capture, isInPath, root, run } from './processes.mjs'
 
 export const HARNESS_VARIABLE = 'KUBE_HARNESS'
 const HARNESS_FOLDER = '../shared/kube'
 /** What the chart installs when nothing else is said. */
-const IMAGE = 'hanse:0.1.0'
+const IMAGE = `hanse:${JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).version}`
 const ENVOY = 'envoyproxy/envoy:v1.40.2'
 /** The long form of the tests also has a second secondary. */
 const NAMES = process.env.HANSE_LONG === '1' ? ['dc1', 'dc2', 'dc3'] : ['dc1', 'dc2']

@@ -1,7 +1,8 @@
 apiVersion: v2
 name: hanse
-description: A Hanse datacenter in a Kubernetes cluster, alone or federated with others through mesh gateways
+description: Runs a Hanse service mesh datacenter in a Kubernetes cluster, standalone or federated through mesh gateways
 type: application
-version: 0.1.0
-appVersion: 0.1.0
+# Both versions must equal the version in package.json. appVersion is the tag of the default image.
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.25.0-0"

@@ -1,16 +1,18 @@
 /**
- * The versions Hanse speaks of: its own, and the Consul version whose interfaces it serves.
+ * Version numbers: the Hanse release, and the Consul version that Hanse announces.
  *
- * Peers gate features on the Consul one (a `build` tag that parses as a version of at least 1.6.0), tools parse it.
+ * Peers enable features based on the Consul version (the `build` tag must parse as 1.6.0 or later), and tools parse it.
  */
+import manifest from '../../package.json' with { type: 'json' }
 
-export const HANSE_VERSION = '0.1.0'
+/** The version of this release. package.json is its only source. */
+export const HANSE_VERSION: string = manifest.version
 
-/** The version in the `build` tag, `Consul-Version` and /v1/agent/self. */
+/** The version reported in the `build` tag, in `Consul-Version` and by /v1/agent/self. */
 export const CONSUL_VERSION = '1.21.0'
 
-/** Server RPC protocol spoken and understood (`vsn`, `vsn_min`, `vsn_max`). */
+/** Supported versions of the server RPC protocol (`vsn`, `vsn_min`, `vsn_max`). */
 export const PROTOCOL_VERSION = { current: 2, min: 2, max: 3 } as const
 
-/** The build date that Consul's tools parse; a build from source says this one. */
+/** A fixed build date, reported because Consul's tools expect to parse one. */
 export const BUILD_DATE = '1970-01-01T00:00:01Z'

@@ -7,7 +7,11 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { HANSE_VERSION } from '#base'
 import { eventually } from '../support/eventually.ts'
+
+/** The image built from this checkout, which is also the chart's default. */
+export const IMAGE = `hanse:${HANSE_VERSION}`
 
 const CHECKOUT = fileURLToPath(new URL('../../', import.meta.url))
 /** Far more than anything here takes on a busy machine. */

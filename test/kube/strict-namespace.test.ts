@@ -5,11 +5,10 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
-import { Clusters } from './clusters.ts'
+import { Clusters, IMAGE } from './clusters.ts'
 import { Installation, primaryValues } from './installation.ts'
 
 const NAMESPACE = 'strict'
-const IMAGE = 'hanse:0.1.0'
 const ANSWERING = "require('http').createServer((_, answer) => answer.end('from api')).listen(8080)"
 const RESTRICTED = {
   pod: { runAsNonRoot: true, runAsUser: 1_000, seccompProfile: { type: 'RuntimeDefault' } },

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { seconds } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
-import { Clusters } from './clusters.ts'
+import { Clusters, IMAGE } from './clusters.ts'
 import { federated, Installation, primaryValues, secondaryValues } from './installation.ts'
 
 const LOAD = fileURLToPath(new URL('load.ts', import.meta.url))
@@ -35,7 +35,7 @@ function loadPod(): object {
   ]
   const container = {
     name: 'load',
-    image: 'hanse:0.1.0',
+    image: IMAGE,
     command: ['node', '/load/program/load.ts'],
     env,
     volumeMounts,

@@ -183,6 +183,7 @@ function importViolation(
 
 function relativeViolation(path: string, specifier: string, tree: Tree): string | undefined {
   const target = posix.join(posix.dirname(path), specifier)
+  if (path === 'src/base/version.ts' && target === 'package.json') return undefined
   if ((isTest(path) || isShared(path)) && isShared(target))
     return tree.has(target) ? undefined : 'there is no such file (write the ending)'
   if (folderOf(target) !== folderOf(path)) return 'another folder is reached through its face, "#folder"'

@@ -6,8 +6,9 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { after, test } from 'node:test'
+import { parse } from 'yaml'
 import { root } from './checkout.ts'
 
 /** What the script exports; scripts are plain JavaScript without types. */
@@ -53,6 +54,24 @@ test('the SBOM of the release and `npm sbom --omit dev` both list every bundled 
   const licenses = readFileSync(join(folder, 'LICENSES-OF-PACKAGES.txt'), 'utf8')
   for (const ref of bundled) assert.ok(licenses.includes(`${ref.replace(/@(?=\d)/, ' ')} (`), ref)
   assert.match(licenses, /^Copyright 2008 Google Inc\./m, 'the BSD notice in a source file of @bufbuild/protobuf')
+})
+
+test('the release, its command, the lock file, the chart and its default image have the version of package.json', () => {
+  const read = (...path: string[]) => parse(readFileSync(join(...path), 'utf8'))
+  const { version } = read(root, 'package.json')
+  const chart = read(folder, 'charts/hanse/Chart.yaml')
+  const lock = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
+  const env = { HOME: folder, PATH: dirname(process.execPath) + delimiter + process.env.PATH }
+  const versions = {
+    release: read(folder, 'package.json').version,
+    command: JSON.parse(execFileSync(program, ['version', '-format=json'], { encoding: 'utf8', env })).Hanse,
+    lock: lock.version,
+    chart: chart.version,
+    appVersion: chart.appVersion,
+    // An empty value selects the appVersion.
+    image: read(folder, 'charts/hanse/values.yaml').global.image?.replace('hanse:', '') || chart.appVersion,
+  }
+  for (const [name, found] of Object.entries(versions)) assert.equal(found, version, name)
 })
 
 test('the command runs where npm has put the pinned Node beside the package, as for a dependency of a project', () => {
