@@ -1,5 +1,6 @@
 /**
- * What can be wrong with entries, intentions and chains. The texts are what clients and pages know: byte for byte.
+ * Errors for config entries, intentions and discovery chains. Clients and the UI match on the Consul-compatible
+ * messages, so those must not change.
  */
 import { errorTable } from '#base'
 
@@ -7,7 +8,7 @@ export const meshError = errorTable({
   ENTRY_DECODE: {
     status: 400,
     message: ({ problem }: { problem: string }) => `Request decoding failed: ${problem}`,
-    hint: () => 'compare the field names with the documentation of the kind',
+    hint: () => 'check the field names against the documentation for this config entry kind',
   },
   ENTRY_KIND: {
     status: 500,
@@ -21,13 +22,13 @@ export const meshError = errorTable({
     status: 500,
     message: ({ problem }: { problem: string; service: string }) => problem,
     hint: ({ service }: { problem: string; service: string }) =>
-      `see what is configured for "${service}": hanse config list -kind service-resolver, service-splitter, service-router`,
+      `review the config entries for "${service}": hanse config list -kind service-resolver, service-splitter, service-router`,
   },
   CHAIN_TOO_LARGE: {
     status: 500,
     message: ({ service, what, limit }: { service: string; what: string; limit: number }) =>
       `Compile discovery chain "${service}": more than ${limit} ${what}`,
-    hint: () => 'let fewer splitters lead to splitters',
+    hint: () => 'reduce the number of nested splitters',
   },
   INTENTION_INVALID: {
     status: 500,
@@ -36,13 +37,13 @@ export const meshError = errorTable({
   INTENTION_NOT_FOUND: { status: 404, message: () => 'Intention not found' },
   RULESET_INCOMPLETE: {
     status: 500,
-    message: ({ proxy, what }: { proxy: string; what: string }) => `Build ruleset of proxy "${proxy}": ${what}`,
-    hint: () => 'see what is registered: hanse catalog services -tags, /v1/agent/service/<id>',
+    message: ({ proxy, what }: { proxy: string; what: string }) => `Build config for proxy "${proxy}": ${what}`,
+    hint: () => 'check the registration: hanse catalog services -tags, /v1/agent/service/<id>',
   },
   UNKNOWN_PROXY: {
     status: 404,
     message: ({ id, node }: { id: string; node: string }) =>
       `Configure proxy "${id}": node "${node}" has no such service`,
-    hint: () => 'register it: Connect.SidecarService of a service, or a service of Kind connect-proxy',
+    hint: () => 'register the proxy as the Connect.SidecarService of a service, or as a service of Kind connect-proxy',
   },
 })

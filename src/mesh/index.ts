@@ -1,5 +1,5 @@
 /**
- * mesh/: config entries, intentions, discovery chains, what one proxy must know. Pure.
+ * mesh/: pure functions for config entries, intentions, discovery chains and proxy configs.
  */
 
 export { authorizeConnection, authorizeRequest, type CallerRules } from './calls/authorize.ts'

@@ -1,21 +1,21 @@
 /**
- * Ports of a service that callers may name, as the registration of its sidecar says them.
+ * Named ports of a multi-port service, as declared in its sidecar's registration.
  */
 import type { NodeService, ServicePort } from '#codec'
 
-/** How many ports of one service can be named. */
+/** Maximum number of named ports per service. */
 export const MAX_PORTS = 32
 const PORT_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
 
-/** Whether something can be the name of a port: it is a label in DNS. */
+/** Whether a string is a valid port name, that is, a DNS label. */
 export const isPortName = (name: string): boolean => PORT_NAME.test(name)
 
-/** The ports that a sidecar leads to by name. */
+/** Returns the named ports that a sidecar serves. */
 export function namedPorts(sidecar: Pick<NodeService, 'Kind' | 'Proxy'> | null): readonly ServicePort[] {
   if (sidecar?.Kind !== 'connect-proxy') return []
   return (sidecar.Proxy.LocalServicePorts ?? []).filter(({ Name }) => isPortName(Name)).slice(0, MAX_PORTS)
 }
 
-/** Whether a sidecar leads to a port; all do where none is named. */
+/** Whether a sidecar serves a named port. Always true if `port` is empty. */
 export const leadsToPort = (sidecar: NodeService | null, port: string): boolean =>
   port === '' || namedPorts(sidecar).some(({ Name }) => Name === port)

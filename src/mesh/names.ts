@@ -1,12 +1,12 @@
 /**
- * Names in the mesh: server names (SNI), identities (SPIFFE), targets of discovery chains.
+ * Naming in the mesh: TLS server names (SNI), SPIFFE IDs, and discovery chain target IDs.
  *
  * Namespace and partition are always `default`.
  *
  * Source: docs/protocol/federation.md §7.
  */
 
-/** What a target is of: a service, maybe a subset of it, in a datacenter or at a peer. */
+/** Identifies a target: a service, with an optional subset, in a datacenter or peer. */
 export interface TargetName {
   readonly service: string
   readonly subset: string
@@ -14,51 +14,57 @@ export interface TargetName {
   readonly peer: string
 }
 
-/** Returns a target's ID: `[<subset>.]<service>.default.default.<dc>`, or `….external.<peer>` for one at a peer. */
+/** Returns a target's ID: `[<subset>.]<service>.default.default.<dc>`, or `….external.<peer>` for a peer. */
 export function targetId({ service, subset, datacenter, peer }: TargetName): string {
   const where = peer === '' ? datacenter : `external.${peer}`
   return `${subset === '' ? '' : `${subset}.`}${service}.default.default.${where}`
 }
 
-/** The server name by which sidecars are called, and by which gateways route. */
+/** The SNI for a service. Proxies send it to sidecars, and gateways route by it. */
 export function serviceSni(trustDomain: string, { service, subset, datacenter }: Omit<TargetName, 'peer'>): string {
   return `${subset === '' ? '' : `${subset}.`}${service}.default.${datacenter}.internal.${trustDomain}`
 }
 
-/** The server name by which a named port of a service is called. */
+/** The SNI for a named port of a service. */
 export function portSni(trustDomain: string, port: string, { service, datacenter }: CalledService): string {
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
-/** The server name of an address outside of the mesh, by which a terminating gateway is asked for it. */
+/** The SNI with which a proxy asks a terminating gateway for an external destination address. */
 export function destinationSni(trustDomain: string, service: string, datacenter: string, address: string): string {
   return `destination.${address.replaceAll(/[.:]/g, '-')}.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
-/** Begins the IDs of upstreams that are prepared queries. */
+/** Prefix of the IDs of prepared query upstreams. */
 export const PREPARED_QUERY = 'prepared_query:'
 
-/** The server name by which the instances are called that a prepared query finds. */
+/** The SNI for a prepared query upstream. */
 export function querySni(trustDomain: string, query: string, datacenter: string): string {
   return `${query}.default.${datacenter}.query.${trustDomain}`
 }
 
-/** The server name of a datacenter as a whole. */
+/** The SNI suffix shared by all services of a datacenter. */
 export function datacenterSni(trustDomain: string, datacenter: string): string {
   return `${datacenter}.internal.${trustDomain}`
 }
 
-/** The server name of all servers of a datacenter, or of the one on a node. Its case means nothing, so there is one form. */
+/**
+ * The SNI for any server of a datacenter, or for the server on one node. Always lower case, since SNI is
+ * case-insensitive.
+ */
 export function serverSni(domain: string, datacenter: string, node = ''): string {
   return `${node === '' ? '' : `${node}.`}server.${datacenter}.${domain.replace(/\.+$/, '')}`.toLowerCase()
 }
 
-/** The identity in a service's certificate. Subsets have none of their own. Escaped, the name adds no part to the path. */
+/**
+ * The SPIFFE ID in a service's certificate, which its subsets share. The name is escaped so that it cannot add path
+ * segments.
+ */
 export function serviceSpiffeId(trustDomain: string, datacenter: string, service: string): string {
   return `spiffe://${trustDomain}/ns/default/dc/${datacenter}/svc/${encodeURIComponent(service)}`
 }
 
-/** What a caller names. */
+/** A destination service and its datacenter. */
 export interface CalledService {
   readonly service: string
   readonly datacenter: string
@@ -67,16 +73,16 @@ export interface CalledService {
 const PORT_MARK = '?port='
 const DATACENTER_MARK = '?dc='
 
-/** A service, or a named port of it, in one name. */
+/** Joins a service name and an optional port name. */
 export const calledName = (service: string, port: string): string =>
   port === '' ? service : `${service}${PORT_MARK}${port}`
 
-/** What tells upstreams apart: what is called, with its datacenter where that is not the caller's. */
+/** Returns an upstream's ID: the destination, plus its datacenter if that differs from the local one. */
 export function upstreamId(called: string, datacenter: string, here: string): string {
   return datacenter === here ? called : `${called}${DATACENTER_MARK}${datacenter}`
 }
 
-/** Reads such an ID, as it is meant in the datacenter `here`. The port is empty where none is named. */
+/** Parses an upstream ID relative to the local datacenter `here`. `port` is empty if the ID names none. */
 export function parseUpstreamId(id: string, here: string): CalledService & { readonly port: string } {
   const [called, datacenter = here] = splitLast(id, DATACENTER_MARK)
   const [service, port = ''] = splitLast(called, PORT_MARK)
@@ -90,7 +96,7 @@ function splitLast(text: string, mark: string): readonly [string, string?] {
 
 const SERVICE_IDENTITY = /^spiffe:\/\/([^/]+)\/ns\/([^/]+)\/dc\/([^/]+)\/svc\/([^/]+)$/
 
-/** Reads a service's identity; undefined when it is none. Escaped names are read as they were meant. */
+/** Parses a service's SPIFFE ID and unescapes its names. Returns undefined if the URI is not a service ID. */
 export function parseServiceSpiffeId(
   uri: string,
 ): { readonly trustDomain: string; readonly datacenter: string; readonly service: string } | undefined {
@@ -103,10 +109,13 @@ export function parseServiceSpiffeId(
   }
 }
 
-/** Protocols whose proxies see requests, and can therefore route and split them. */
+/** Whether a protocol is L7, so that proxies can route and split its requests. */
 export function seesRequests(protocol: string): boolean {
   return protocol === 'http' || protocol === 'http2' || protocol === 'grpc'
 }
 
-/** Begins the ID of the check that says that a sidecar does not follow its rules; the ID of its service comes after it. */
+/**
+ * Prefix of the ID of the `Sidecar Rules` check, which fails when a sidecar is not watching its proxy config. The
+ * sidecar's service ID follows it.
+ */
 export const SIDECAR_RULES_CHECK = '_sidecar_rules:'

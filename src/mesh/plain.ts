@@ -1,9 +1,9 @@
 /**
- * What people wrote into opaque parts of a configuration, as JSON has it.
+ * Helpers for opaque, user-supplied configuration maps: conversion to plain JSON values and key normalization.
  */
 import type { MsgpackValue } from '#codec'
 
-/** Returns the values as JSON has them: large integers become numbers, bytes become base64. */
+/** Converts msgpack values to JSON values: large integers become numbers, and bytes become base64. */
 export function plainObject(config: Readonly<Record<string, MsgpackValue>>): Readonly<Record<string, unknown>> {
   return Object.fromEntries(Object.entries(config).map(([key, value]) => [key, plain(value)]))
 }
@@ -17,7 +17,10 @@ function plain(value: MsgpackValue): unknown {
 
 const isList = (value: object): value is readonly MsgpackValue[] => Array.isArray(value)
 
-/** The members of what people wrote, by names without case and underscores: `MaxConnections` and `max_connections` are one. */
+/**
+ * Normalizes an object's keys to lower case without underscores, so that `MaxConnections` and `max_connections` are the
+ * same key.
+ */
 export function spelledAlike(value: unknown): Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return {}
   return Object.fromEntries(

@@ -1,12 +1,12 @@
 /**
- * Who may call a service: whole connections by the identity in their certificate, and single requests where an intention
- * has permissions.
+ * Evaluates intentions: L4 for a connection, by the identity in the caller's certificate, and L7 for each request when
+ * the intention has permissions.
  *
- * What cannot be checked allows nothing: a permission that needs a token (JWT) denies the requests that it fits. The
- * same holds for what may be read in more than one way: a permission that allows has to fit every reading of a request,
- * one that denies only one of them.
+ * Evaluation fails closed. A permission that requires a JWT denies the requests that it matches, because the token
+ * cannot be verified here. If a request is ambiguous, an allow must match all of its interpretations, and a deny only
+ * one.
  *
- * Source: Consul's documentation of service-intentions (order of permissions, default where none fits).
+ * Source: Consul's documentation of service-intentions (order of permissions, default when none matches).
  */
 import { foldCase } from '#base'
 import type { HttpPermission, IntentionPermission } from '#codec'
@@ -17,24 +17,24 @@ import { type CallRequest, matchesEveryReading, matchesSomeReading, valuesOf } f
 import { type PathReadings, pathConditions, readPath } from './request-path.ts'
 import { isAboutPresence, type TextCondition, textFits } from './text-match.ts'
 
-/** The decision about a caller, with the rule that made it; without a rule it was the default. */
+/** The L4 decision for a caller and the matching rule. `rule` is undefined if the default policy applied. */
 export interface ConnectionDecision {
   readonly allowed: boolean
-  /** Whether `authorizeRequest()` has to decide about each request on the connection. */
+  /** Whether each request on the connection must be checked with `authorizeRequest()` (L7). */
   readonly byRequest: boolean
   readonly rule: IntentionRule | undefined
 }
 
-/** What a sidecar decides by: the part of its ruleset that is about callers. */
+/** The part of a sidecar's proxy config that is needed to evaluate intentions. */
 export interface CallerRules extends Pick<SidecarRuleset, 'TrustDomain'> {
   readonly Public: Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol'> &
     Partial<Pick<PublicListener, 'Normalization'>>
 }
 
 /**
- * Whether a caller with a verified certificate may connect.
+ * Decides whether a caller with a verified certificate may connect.
  *
- * @param spiffeId - the URI of the caller's certificate
+ * @param spiffeId - the URI SAN of the caller's certificate
  */
 export function authorizeConnection(ruleset: CallerRules, spiffeId: string): ConnectionDecision {
   const caller = parseServiceSpiffeId(spiffeId)
@@ -42,7 +42,7 @@ export function authorizeConnection(ruleset: CallerRules, spiffeId: string): Con
     return { allowed: false, byRequest: false, rule: undefined }
   }
   const { Rules, DefaultAllow, Protocol } = ruleset.Public
-  // Names that differ in case only are one service to the catalog.
+  // Service names are case-insensitive in the catalog.
   const name = foldCase(caller.service)
   const datacenter = caller.datacenter.toLowerCase()
   const rule = decisive(
@@ -55,7 +55,7 @@ export function authorizeConnection(ruleset: CallerRules, spiffeId: string): Con
   return { allowed: rule.Action === 'allow', byRequest: rule.Permissions.length > 0 && seesRequests(Protocol), rule }
 }
 
-/** Whether a request of a caller may pass, whatever its connection was allowed for. */
+/** Decides whether a caller's request is allowed, independently of the decision made when the connection was opened. */
 export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request: CallRequest): boolean {
   const { allowed, byRequest, rule } = authorizeConnection(ruleset, spiffeId)
   if (!byRequest || !rule) return allowed
@@ -67,7 +67,7 @@ export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request
   return decisive ? allowsAlone(decisive) : ruleset.Public.DefaultAllow
 }
 
-/** Whether a permission allows what it fits, without a token. */
+/** Whether the permission is an allow that does not require a JWT. */
 const allowsAlone = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
 
 type Paths = PathReadings & { readonly sent: readonly string[]; readonly isNormalized: boolean }
@@ -84,7 +84,9 @@ function fits(permission: IntentionPermission, request: CallRequest, paths: Path
   )
 }
 
-/** @param grants - whether a match lets the request in. A pattern that is too costly to match never does. */
+/**
+ * @param grants - whether a match allows the request. A regex that exceeds the matching budget never allows a request.
+ */
 function pathFits(http: HttpPermission, paths: Paths, grants: boolean): boolean {
   const conditions = pathConditions(http, grants)
   if (!conditions) return true
@@ -102,7 +104,7 @@ function pathFits(http: HttpPermission, paths: Paths, grants: boolean): boolean 
 
 type HeaderPermission = NonNullable<HttpPermission['Header']>[number]
 
-/** An absent header matches an inverted condition, so that leaving it out does not pass "deny unless". */
+/** A missing header matches an inverted condition, so that omitting the header does not bypass a "deny unless" rule. */
 function headerFits(condition: HeaderPermission, values: readonly string[] | undefined, grants: boolean): boolean {
   const { Invert } = condition
   if (!values || isAboutPresence(condition)) return (values !== undefined) !== Invert

@@ -1,30 +1,31 @@
 /**
- * In which order a proxy tries the endpoints of a cluster.
+ * Load balancing and failover in the built-in proxy: the order in which it dials the endpoints of a cluster.
  *
- * Its targets come in the order of failover, of each a few healthy endpoints by weight. Later targets are tried when
- * earlier ones fail, healthy or not: of a target behind a gateway, only the gateway's health is known.
- * What has just been found dead comes last, so the next connection does not wait for it, nor miss the one that lives.
+ * Targets are tried in failover order, with a few healthy endpoints of each picked by weight. Later targets are tried
+ * even if the earlier ones looked healthy, because for a target behind a gateway only the gateway's health is known.
+ * Endpoints that failed recently go last, so that they neither delay the next connection nor displace a working
+ * endpoint.
  */
 import type { Random } from '#base'
 import type { RulesetCluster, RulesetEndpoint, RulesetTarget } from '../rulesets/ruleset.ts'
 
-/** Most endpoints of one target that one connection tries. */
+/** Maximum number of endpoints of one target that are tried for a connection. */
 export const MAX_ATTEMPTS_PER_TARGET = 3
 
-/** One endpoint to try, and the target that it belongs to. */
+/** An endpoint to dial and its target. */
 export interface DialAttempt {
   readonly target: RulesetTarget
   readonly endpoint: RulesetEndpoint
 }
 
-/** What the order of the attempts depends on besides the ruleset. */
+/** Inputs to the dial order other than the proxy config. */
 export interface DialContext {
   readonly random: Random
-  /** Whether the endpoint has just failed to answer: it is tried after all others. */
+  /** Whether the endpoint failed recently. Such endpoints are tried last. */
   readonly isAvoided: (attempt: DialAttempt) => boolean
 }
 
-/** The attempts for one new connection; empty when nothing healthy is known. */
+/** Returns the ordered dial attempts for a new connection; empty if there is no healthy endpoint. */
 export function dialPlan(cluster: RulesetCluster | undefined, { random, isAvoided }: DialContext): DialAttempt[] {
   const avoidedLast = (attempts: readonly DialAttempt[]) => [
     ...attempts.filter((attempt) => !isAvoided(attempt)),
@@ -38,7 +39,7 @@ export function dialPlan(cluster: RulesetCluster | undefined, { random, isAvoide
   return avoidedLast(attempts)
 }
 
-/** One of several, as often as its share of all weights; undefined when there is none. */
+/** Picks a random element with probability proportional to its weight; undefined if the list is empty. */
 export function pickWeighted<T extends { readonly Weight: number }>(all: readonly T[], random: Random): T | undefined {
   let left = random.float() * all.reduce((sum, { Weight }) => sum + Weight, 0)
   for (const one of all) {
@@ -48,7 +49,7 @@ export function pickWeighted<T extends { readonly Weight: number }>(all: readonl
   return all.at(-1)
 }
 
-/** A random order in which heavier endpoints come earlier more often (Efraimidis and Spirakis, 2006). */
+/** Weighted shuffle: endpoints with a higher weight tend to come first (Efraimidis and Spirakis, 2006). */
 function byWeight(endpoints: readonly RulesetEndpoint[], random: Random): RulesetEndpoint[] {
   return endpoints
     .map((endpoint) => ({ endpoint, key: -Math.log(1 - random.float()) / endpoint.Weight }))

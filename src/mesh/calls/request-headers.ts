@@ -1,33 +1,36 @@
 /**
- * How intentions and routes read a request header that is absent, repeated or a list.
+ * How intentions and routes interpret a request header that is missing, repeated or a comma-separated list.
  *
- * Envoy computes the same readings for intentions in xds/resources/request-reader.ts. Change both together.
+ * xds/resources/request-reader.ts implements the same interpretations for intentions in Envoy. Change both together.
  */
 
-/** An HTTP request, as far as intentions and routes look at it. */
+/** The parts of an HTTP request that intentions and routes match on. */
 export interface CallRequest {
   readonly method: string
-  /** Path and query, as they were sent. */
+  /** Path and query, as sent by the client. */
   readonly target: string
-  /** The values of each header, by its name in lower case. */
+  /** Header values by lower-case header name. */
   readonly headers: ReadonlyMap<string, readonly string[]>
 }
 
-/** A header with more distinct values than this lets no request in. Envoy needs one matcher for each value. */
+/** A header with more distinct values than this never matches an allow. Envoy needs one matcher per value. */
 export const MAX_HEADER_VALUES = 3
 
-/** The values of a header; undefined if it is absent. As in Envoy, HTTP/1.1 requests have pseudo-headers too. */
+/** Returns a header's values, or undefined if it is missing. As in Envoy, HTTP/1.1 requests have pseudo-headers too. */
 export function valuesOf({ method, target, headers }: CallRequest, name: string): readonly string[] | undefined {
   const key = name.toLowerCase()
   return key === ':method' ? [method] : key === ':path' ? [target] : headers.get(key)
 }
 
-/** Whether all values match, each by itself and all joined: an application may read any of these. */
+/** Whether each value matches and the comma-joined values match too. An application may use any of these forms. */
 export function matchesEveryReading(values: readonly string[], matches: (value: string) => boolean): boolean {
   return new Set(values).size <= MAX_HEADER_VALUES && [...values, values.join(',')].every(matches)
 }
 
-/** Whether a value matches, the joined values, or an element of that list: any proxy on the way may join repeated headers. */
+/**
+ * Whether any value, the comma-joined values, or any element of that list matches. An intermediate proxy may join
+ * repeated headers.
+ */
 export function matchesSomeReading(values: readonly string[], matches: (value: string) => boolean): boolean {
   const joined = values.join(',')
   const elements = joined.split(',').flatMap((element) => /[^ \t](?:.*[^ \t])?/s.exec(element)?.[0] ?? [])
@@ -43,7 +46,7 @@ const JOINED: ReadonlySet<string> = new Set([
   ...['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto', 'x-request-id'],
 ])
 
-/** The values that a route is matched against, one by one, as in Envoy 1.40. */
+/** Returns the header values that a route matches individually, as in Envoy 1.40. */
 export function routedValues(request: CallRequest, name: string): readonly string[] | undefined {
   const values = valuesOf(request, name)
   return values && JOINED.has(name.toLowerCase()) ? [values.filter((value) => value !== '').join(',')] : values

@@ -1,6 +1,6 @@
 /**
- * The HTTP settings of the `mesh` config entry for the built-in sidecar: what Envoy's connection manager does to an inbound request
- * before intentions see it.
+ * Request normalization in the built-in sidecar. Applies the HTTP settings of the `mesh` config entry to an inbound
+ * request before intentions are evaluated, as Envoy's HTTP connection manager does.
  */
 import type { InboundHttp } from '../rulesets/inbound-http.ts'
 import type { CallRequest } from './request-headers.ts'
@@ -11,7 +11,7 @@ const ESCAPED_SLASH = /%2f|%5c/gi
 const SLASH_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'UNESCAPE_AND_REDIRECT', 'UNESCAPE_AND_FORWARD'])
 const UNDERSCORE_ACTIONS: ReadonlySet<string> = new Set(['REJECT_REQUEST', 'DROP_HEADER'])
 
-/** A request as intentions and the application see it. */
+/** A request after normalization, as intentions and the application see it. */
 export interface NormalizedRequest {
   readonly request: CallRequest
   readonly removedHeaders: readonly string[]
@@ -19,14 +19,14 @@ export interface NormalizedRequest {
   readonly response?: 'reject' | 'redirect'
 }
 
-/** Whether the settings change or reject any request, so that the sidecar has to parse all of them. */
+/** Whether the settings can modify or reject a request, in which case the sidecar must parse every request. */
 export const normalizesRequests = ({ HidesCaller, Normalization }: InboundHttp): boolean =>
   HidesCaller || changesPaths(Normalization) || UNDERSCORE_ACTIONS.has(Normalization.HeadersWithUnderscoresAction)
 
 const changesPaths = ({ MergeSlashes, PathWithEscapedSlashesAction }: InboundHttp['Normalization']): boolean =>
   MergeSlashes || SLASH_ACTIONS.has(PathWithEscapedSlashesAction)
 
-/** Applies the settings. Without a setting about paths, the application gets the path as it was sent. */
+/** Normalizes a request. If no path setting is enabled, the application receives the path unchanged. */
 export function normalizeRequest(settings: InboundHttp, request: CallRequest): NormalizedRequest {
   if (!normalizesRequests(settings)) return { request, removedHeaders: [] }
   const { HidesCaller, Normalization } = settings
@@ -49,7 +49,7 @@ export function normalizeRequest(settings: InboundHttp, request: CallRequest): N
   return slashes === 'UNESCAPE_AND_REDIRECT' && hasEscapedSlash ? { ...normalized, response: 'redirect' } : normalized
 }
 
-/** The steps in Envoy's order. */
+/** Normalizes a path in the same order of steps as Envoy. */
 function pathOf(settings: InboundHttp['Normalization'], path: string): string {
   if (!path.startsWith('/')) return path
   const { PathWithEscapedSlashesAction: slashes, InsecureDisablePathNormalization, MergeSlashes } = settings

@@ -1,46 +1,49 @@
 /**
- * The readings of a request path that intentions are matched against.
+ * Path normalization for L7 intentions: the interpretations ("readings") of a request path that permissions are matched
+ * against.
  *
- * `/public/..%2fadmin`, `//admin` and `/admin;x` are not the string `/admin`, but some servers route them there. So a path has two
- * readings: the exact one (RFC 3986 normalisation), and the generous one of a server that decodes and merges all it can.
+ * `/public/..%2fadmin`, `//admin` and `/admin;x` differ from `/admin`, but some servers route them there. A path
+ * therefore has two readings: `exact` (RFC 3986 normalization) and `generous` (as seen by a lenient server, which decodes
+ * and merges as much as possible).
  *
- * Envoy computes the same readings in xds/resources/request-reader.ts. Change both together.
+ * xds/resources/request-reader.ts implements the same readings in Envoy. Change both together.
  */
 import { MadeOnce } from '#base'
 import type { HttpPermission } from '#codec'
 import type { TextCondition } from './text-match.ts'
 
-/** How often a generous server percent-decodes a path at most. */
+/** Maximum number of times that a lenient server is assumed to percent-decode a path. */
 export const MAX_DECODINGS = 3
 const UNRESERVED = /^[A-Za-z0-9._~-]$/
 /** Control characters stay encoded: `.` in a regex does not match a line break. */
 const PRINTABLE = /^[ -~]$/
-/** Most paths: without escapes, parameters, dot segments and empty segments they have one reading. */
+/** Fast path: a path without escapes, parameters, dot segments or empty segments has only one reading. */
 const PLAIN = /^(?!.*\/[/.])\/[\w/.~-]*$/
-/** Characters that clients should encode, and Envoy may. */
+/** Characters that clients should percent-encode and that Envoy may encode. */
 const UNSAFE = /["<>^`{|}]/
 const VALID = /^\/(?:[!"$&-~]|%(?!00)[0-9A-Fa-f]{2})*$/
 
-/** The readings of a path, without duplicates. `generous` has only those that differ from the exact reading. */
+/** The distinct readings of a path. `generous` lists only the lenient readings that differ from the exact reading. */
 export interface PathReadings {
-  /** The text that an application may receive, which a deny has to match too. */
+  /** The strings that the application may receive. A deny is matched against these too. */
   readonly literal: readonly string[]
   readonly exact: readonly string[]
   readonly generous: readonly string[]
 }
 
 /**
- * The readings of a request target without its query; undefined if it is no path (`*`, `http://…`), has a malformed escape, `%00`, a
- * fragment, a space or a character outside ASCII.
+ * Returns the readings of a request target, ignoring the query. Returns undefined if the target is not a path (`*`,
+ * `http://…`) or contains a malformed escape, `%00`, a fragment, a space or a non-ASCII character.
  *
- * Envoy normalises a path first and forwards the result. That result is read here too, so nothing passes that Envoy would deny.
+ * Envoy normalizes a path first and forwards the result. The readings of that result are included, so that no request
+ * is allowed that Envoy would deny.
  */
 export function readPath(target: string): PathReadings | undefined {
   const [path = ''] = target.split('?', 1)
   if (PLAIN.test(path)) return { literal: [path], exact: [path], generous: [] }
   if (!VALID.test(path)) return undefined
   const [exact, generous] = [new Set<string>(), new Set<string>()]
-  // Envoy 1.40 takes `..;x` for a dot segment, and 1.36 does not.
+  // Envoy 1.40 treats `..;x` as a dot segment; 1.36 does not.
   const withoutDotParameters = path.replace(/([/\\](?:\.|%2e){1,2});[^/\\]*/gi, '$1')
   const forwarded = [normalizedPath(path), normalizedPath(withoutDotParameters)]
   for (const form of new Set([path, ...forwarded])) {
@@ -53,25 +56,28 @@ export function readPath(target: string): PathReadings | undefined {
   return { literal: [...new Set([...forwarded, ...unescaped])], exact: [...exact], generous: [...generous] }
 }
 
-/** What the path of a permission requires of each reading. */
+/** A permission's path condition, translated for each reading. */
 export interface PathConditions {
-  /** For the path as the application receives it: in a deny, and where normalisation is turned off. */
+  /** Applies to the path as the application receives it. Used for a deny, and when normalization is disabled. */
   readonly literal: TextCondition
   readonly exact: TextCondition
   readonly generous: TextCondition
-  /** Whether `generous` also applies to the exact reading: a deny of `/a%40b` denies `/a@b`, which has no other reading. */
+  /**
+   * Whether `generous` also applies to the exact reading: a deny of `/a%40b` must deny `/a@b`, which has no other
+   * reading.
+   */
   readonly deniesDecoded?: boolean
-  /** Whether this is a deny of a dot segment, which only the path as it was sent can have. */
+  /** Whether this denies a dot segment, which can only occur in the raw path. */
   readonly deniesDots?: boolean
 }
 
-/** The built-in sidecar needs them for every request. */
+/** Memoized because the built-in sidecar needs the conditions for every request. */
 const cached = new MadeOnce<readonly (PathConditions | undefined)[]>()
 
 /**
- * The conditions of a permission on the path; undefined if it has none.
+ * Returns a permission's path conditions, or undefined if it has none.
  *
- * @param grants - whether a match lets the request in
+ * @param grants - whether a match allows the request
  */
 export function pathConditions(http: HttpPermission, grants: boolean): PathConditions | undefined {
   return cached.get([http], () => [conditionsOf(http, false), conditionsOf(http, true)])[Number(grants)]
@@ -85,7 +91,7 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | u
     PathExact === '' ? { Prefix: prefixReading(path, reading) } : { Exact: reading(path) }
   const literal = PathExact === '' ? { Prefix: path } : { Exact: path }
   if (grants) return { literal, exact: condition(exactReading), generous: condition(generousReading) }
-  // A deny of `/../`, `//` or `/a;` is about that spelling, and not about all of `/` or `/a`.
+  // A deny of `/../`, `//` or `/a;` targets that exact spelling, not everything under `/` or `/a`.
   const plain = fullyDecoded(path)
   if (/\/\.\.?\/$/.test(PathExact === '' || plain.endsWith('/') ? plain : `${plain}/`)) {
     const spelled = condition((text) => decoded(escaped(text), UNRESERVED))
@@ -93,18 +99,18 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | u
   }
   const exact = condition(exactReading)
   if (/\/\/|[;\\]/.test(plain)) return { literal, exact, generous: exact }
-  // A deny of `/a%2F` leaves `/a/b` alone.
+  // A deny of `/a%2F` does not affect `/a/b`.
   const deniesDecoded = !/%2[f5]/i.test(path) && exactReading(path) !== generousReading(path)
   return { literal, exact, generous: condition(generousReading), deniesDecoded }
 }
 
-/** The last segment of a prefix is incomplete: `/.` stands for `/.git`, and is no dot segment. */
+/** The last segment of a prefix may be incomplete: `/.` is a prefix of `/.git`, not a dot segment. */
 function prefixReading(prefix: string, reading: (path: string) => string): string {
   const continued = reading(`${prefix}\u0001`)
   return continued.endsWith('%01') ? continued.slice(0, -3) : continued
 }
 
-/** The path as Envoy's `normalize_path` forwards it. */
+/** Returns the path as Envoy forwards it with `normalize_path`. */
 export const normalizedPath = (path: string): string =>
   withoutDots(decoded(escaped(path), UNRESERVED, (code) => code).replaceAll('\\', '/'))
 
@@ -127,7 +133,7 @@ function fullyDecoded(path: string): string {
 /** Percent-encodes the characters that a path must not contain. */
 const escaped = (path: string): string => path.toWellFormed().replace(/[^!-~]|["<>^`{|}]/gu, encodeURIComponent)
 
-/** @param kept - how an escape is written that stays encoded */
+/** @param kept - formats an escape that stays encoded */
 function decoded(path: string, wanted: RegExp, kept = (code: string) => code.toUpperCase()): string {
   return path.replace(/%[0-9A-Fa-f]{2}/g, (code) => {
     const character = String.fromCharCode(Number.parseInt(code.slice(1), 16))
@@ -135,7 +141,7 @@ function decoded(path: string, wanted: RegExp, kept = (code: string) => code.toU
   })
 }
 
-/** Removes `.` and `..` with what they stand for (RFC 3986 §5.2.4). */
+/** Resolves `.` and `..` segments (RFC 3986 §5.2.4). */
 function withoutDots(path: string): string {
   const kept: string[] = []
   const segments = path.split('/').slice(1)

@@ -1,8 +1,8 @@
 /**
- * Where a request to an upstream goes: by path, header, query and method as service-router says, by weight as
- * service-splitter says.
+ * L7 routing in the built-in proxy: picks the cluster for an upstream request by path, header, query and method
+ * (service-router) and by weight (service-splitter).
  *
- * Conditions mean what they mean in Envoy.
+ * Match conditions have the same semantics as in Envoy.
  *
  * Source: Consul's documentation of service-router and service-splitter.
  */
@@ -15,24 +15,24 @@ import { isAboutPresence, matchesWhole, textFits } from './text-match.ts'
 
 const NS_PER_MS = 1e6
 
-/** The way of one request. */
+/** The routing decision for one request. */
 export interface RequestRoute {
-  /** The name of the cluster that it goes to; empty where a chain leads nowhere. */
+  /** Name of the destination cluster; empty if the discovery chain has no matching target. */
   readonly cluster: string
-  /** Path and query as the cluster is to see them. */
+  /** Path and query after rewriting. */
   readonly target: string
-  /** How long the whole answer may take once the request is sent; 0 for as long as it likes. */
+  /** Timeout for the complete response, counted from when the request is sent; 0 disables it. */
   readonly timeoutMs: number
-  /** Changes of headers, in the order in which they are made. */
+  /** Header modifications, in the order in which they are applied. */
   readonly requestHeaders: readonly HeaderModifiers[]
   readonly responseHeaders: readonly HeaderModifiers[]
-  /** How often the request may be made again. */
+  /** Maximum number of retries. */
   readonly retries: number
-  /** Whether it is to be made again after an answer with this status, or without any. */
+  /** Whether to retry after a response with this status, or after no response (undefined). */
   readonly isRetried: (status: number | undefined) => boolean
 }
 
-/** The node that a request comes to behind the router of a chain, if it has one; and the route that leads there. */
+/** Applies the chain's router, if it has one. Returns the next node and the route that matched. */
 export function routedNode(
   { Nodes, StartNode }: CompiledDiscoveryChain,
   request: CallRequest,
@@ -46,7 +46,7 @@ export function routedNode(
   return { node: route?.NextNode ?? '', route: route ?? undefined }
 }
 
-/** Finds the way of a request through the chain of its upstream. */
+/** Routes a request through its upstream's discovery chain. */
 export function routeRequest(upstream: RulesetUpstream, request: CallRequest, random: Random): RequestRoute {
   const nodes = upstream.Chain.Nodes ?? {}
   const [path = '', ...query] = request.target.split('?')
@@ -57,7 +57,7 @@ export function routeRequest(upstream: RulesetUpstream, request: CallRequest, ra
   )
   const node = split?.NextNode ?? routed
   const destination = route?.Definition?.Destination ?? undefined
-  // Envoy applies the split's changes first, so the route's win.
+  // Envoy applies the split's header modifications first, so the route's take precedence.
   const modifiers = [split?.Definition, destination]
   const timeoutNs = Number(destination?.RequestTimeout || nodes[node]?.Resolver?.RequestTimeout || 0)
   return {
@@ -71,7 +71,7 @@ export function routeRequest(upstream: RulesetUpstream, request: CallRequest, ra
   }
 }
 
-/** All conditions have to hold; a pattern that is too costly to match fits nothing. */
+/** All conditions must match. A regex that exceeds the matching budget does not match. */
 function matches(match: RouteHttpMatch | null, request: CallRequest, path: string, query: string): boolean {
   if (match === null) return true
   const methods = match.Methods ?? []
@@ -80,7 +80,7 @@ function matches(match: RouteHttpMatch | null, request: CallRequest, path: strin
     pathMatches(match, path) &&
     (match.Header ?? []).every((condition) => {
       const values = routedValues(request, condition.Name)
-      // An absent header matches no condition on its value, inverted or not.
+      // A missing header matches no value condition, inverted or not.
       if (!values) return condition.Invert && isAboutPresence(condition)
       return values.some((value) => textFits(condition, value, false)) !== condition.Invert
     }) &&
@@ -103,15 +103,18 @@ function pathMatches({ PathExact, PathPrefix, PathRegex, CaseInsensitive }: Rout
   return textFits({ Exact: PathExact, Prefix: PathPrefix, IgnoreCase: CaseInsensitive }, path, false)
 }
 
-/** Returns the path with the matched part replaced; all of it where the match is exact. */
+/** Replaces the matched prefix of the path, or the whole path for an exact match. */
 function rewritten(path: string, match: RouteHttpMatch | null | undefined, prefix = ''): string {
   if (prefix === '') return path
-  // Characters that a path may not hold are percent-encoded.
+  // Percent-encode characters that are not valid in a path.
   const encoded = prefix.toWellFormed().replace(/[^!-~]/gu, encodeURIComponent)
   return encoded + path.slice((match?.PathExact || match?.PathPrefix || '/').length)
 }
 
-/** The known conditions of RetryOn, each with the answers that it means. Connections are tried at every endpoint anyway. */
+/**
+ * The supported RetryOn conditions and the statuses that trigger them. Connect failures are always retried on other
+ * endpoints.
+ */
 const RETRY_ON: Readonly<Record<string, (status: number | undefined) => boolean>> = {
   '5xx': (status) => status === undefined || status >= 500,
   'gateway-error': (status) => status === 502 || status === 503 || status === 504,
@@ -120,7 +123,7 @@ const RETRY_ON: Readonly<Record<string, (status: number | undefined) => boolean>
   reset: (status) => status === undefined,
 }
 
-/** The conditions of RetryOn that routeRequest() knows. */
+/** The RetryOn conditions that routeRequest() supports. */
 export const KNOWN_RETRY_CONDITIONS: ReadonlySet<string> = new Set(Object.keys(RETRY_ON))
 
 function isRetried({ RetryOn, RetryOnStatusCodes }: RouteDestination, status: number | undefined): boolean {

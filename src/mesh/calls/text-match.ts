@@ -1,9 +1,9 @@
 /**
- * Conditions on a text, as intentions and routes have them for paths, headers and query parameters.
+ * String matchers that intentions and routes use for paths, headers and query parameters.
  */
 import { proxyRegexMatches } from '#codec'
 
-/** A condition. Entries set one field; with none, every text matches. */
+/** A string matcher. Config entries set one field; if none is set, every string matches. */
 export interface TextCondition {
   readonly Present?: boolean
   readonly Exact?: string
@@ -15,9 +15,9 @@ export interface TextCondition {
 }
 
 /**
- * Whether a text fulfils a condition.
+ * Whether a string matches a condition.
  *
- * @param ifTooCostly - what a pattern counts as that takes too long to match
+ * @param ifTooCostly - the result for a regex that exceeds the matching budget
  */
 export function textFits(condition: TextCondition, text: string, ifTooCostly: boolean): boolean {
   const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
@@ -31,14 +31,15 @@ export function textFits(condition: TextCondition, text: string, ifTooCostly: bo
   return !Contains || found.includes(folded(Contains))
 }
 
-/** Whether a condition asks only for presence. */
+/** Whether a condition only tests for presence. */
 export const isAboutPresence = ({ Exact, Prefix, Suffix, Contains, Regex }: TextCondition): boolean =>
   !(Exact || Prefix || Suffix || Contains || Regex)
 
 /**
- * Whether a pattern matches a text from its beginning to its end.
+ * Whether a regex matches the entire string.
  *
- * @param ifTooCostly - also the result for an invalid pattern, which only an entry of an earlier release can have
+ * @param ifTooCostly - also the result for an invalid regex, which only an entry written by an earlier release can
+ *   contain
  */
 export function matchesWhole(pattern: string, text: string, ifTooCostly: boolean): boolean {
   try {

@@ -1,22 +1,23 @@
 /**
- * Who may connect to a service, for data planes that have to know it of all callers at once: those that its intentions tell apart.
- * Where only some requests are allowed, whole connections are not.
+ * L4 access matrix of a service: groups all possible callers into the classes that its intentions distinguish, for data
+ * planes that need the decision for every caller up front.
+ * A caller with L7 permissions counts as denied at L4.
  */
 import { foldCase } from '#base'
 import { decisive } from '../intentions/view.ts'
 import type { IntentionRule, PublicListener } from '../rulesets/ruleset.ts'
 
-/** What is said about the callers of a service. */
+/** A service's intention rules and default policy. */
 export type CallersSaid = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
 
-/** All callers that no rule names. No service or datacenter is called so. */
+/** Placeholder for all callers that no rule names. It is not a valid service or datacenter name. */
 export const OTHERS = ''
 
-/** The callers that rules tell apart. Names are as `foldCase()` makes them. */
+/** The L4 decision for each class of callers that the rules distinguish. Names are normalized with `foldCase()`. */
 export class ToldCallers {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
-  /** Those that rules name, and the others. */
+  /** The services that rules name, plus OTHERS. */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>
 
@@ -26,7 +27,7 @@ export class ToldCallers {
     this.services = new Set([OTHERS, ...Rules.map(nameOf)])
     this.datacenters = new Set([OTHERS, ...Rules.map(({ SourceDatacenter }) => SourceDatacenter)])
     for (const rule of Rules) {
-      // The order of the rules is kept: the most particular comes first.
+      // Preserves rule order: most specific first.
       for (const name of rule.Source === '*' ? this.services : [nameOf(rule)]) {
         const rules = this.#byService.get(name)
         if (rules) rules.push(rule)
@@ -44,7 +45,7 @@ export class ToldCallers {
   }
 }
 
-/** Whether there is a caller that could connect before, and cannot now. */
+/** Whether the change denies any caller that was allowed to connect before. */
 export function losesCallers(before: CallersSaid, now: CallersSaid): boolean {
   const [old, next] = [new ToldCallers(before), new ToldCallers(now)]
   const datacenters = [...new Set([...old.datacenters, ...next.datacenters])]

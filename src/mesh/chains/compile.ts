@@ -1,7 +1,8 @@
 /**
- * Entries → discovery chain: from a service's name, by routes, splits, redirects and failover, to targets.
+ * Compiles config entries into a discovery chain: from a service name through routes, splits, redirects and failover to
+ * targets.
  *
- * Pure: the same entries and the same request give the same chain, in every datacenter that has replicated them.
+ * Compilation is pure: the same entries and request produce the same chain in every datacenter.
  */
 import { CompiledDiscoveryChain, type DiscoveryGraphNode } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
@@ -13,7 +14,7 @@ import { ChainResolvers } from './resolvers.ts'
 import { ChainRoutes } from './routes.ts'
 
 /**
- * Compiles the chain of a service.
+ * Compiles a service's discovery chain.
  *
  * @throws HanseError CHAIN_INVALID (circular, mixed protocols, unknown subset, routes on TCP); CHAIN_TOO_LARGE
  */
@@ -56,7 +57,9 @@ export function compileChain(source: EntrySource, request: ChainRequest): Compil
   return frozen(chain)
 }
 
-/** Nodes that the start leads to: splitters that were folded into others are left out. */
+/**
+ * Returns the nodes reachable from the start node. This drops nested splitters that were flattened into their parents.
+ */
 function reachable(start: string, all: ReadonlyMap<string, DiscoveryGraphNode>): Map<string, DiscoveryGraphNode> {
   const found = new Map<string, DiscoveryGraphNode>()
   const waiting = [start]
@@ -79,7 +82,7 @@ function usedTargets(nodes: ReadonlyMap<string, DiscoveryGraphNode>): Set<string
   )
 }
 
-/** Whether the chain is what it would be without any entry: straight to the service itself. */
+/** Whether this is the default chain, which resolves directly to the service as if there were no config entries. */
 function isDefault({ service, datacenter }: ChainRequest, start: DiscoveryGraphNode | undefined): boolean {
   const own = targetId({ service, datacenter, subset: '', peer: '' })
   return start?.Resolver?.Default === true && start.Resolver.Target === own

@@ -1,28 +1,27 @@
 /**
- * What the steps of one compilation share: what is asked, which overrides took effect, which protocol the chain has.
- *
- * Lives as long as one compilation and never leaves it.
+ * State shared by the steps of one discovery chain compilation: the request, the overrides that took effect, and the
+ * chain's protocol.
  */
 import type { Nanoseconds } from '#base'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { seesRequests } from '../names.ts'
 
-/** Which service's chain is compiled, and what the asker overrides in it. */
+/** The service whose chain is compiled, and the client's overrides. */
 export interface ChainRequest {
   readonly service: string
-  /** The datacenter that targets are in unless an entry says otherwise. */
+  /** The default datacenter for targets. */
   readonly datacenter: string
   readonly trustDomain: string
   readonly overrideMeshGatewayMode?: string
   readonly overrideProtocol?: string
   readonly overrideConnectTimeoutNs?: Nanoseconds
-  /** The virtual addresses that the catalog has for the service; null when it has none. */
+  /** The service's virtual IPs from the catalog; null if it has none. */
   readonly autoVirtualIps?: readonly string[] | null
   readonly manualVirtualIps?: readonly string[] | null
 }
 
-/** How long a proxy waits for a connection unless a resolver says otherwise. */
+/** Connect timeout used when the service-resolver sets none. */
 export const CONNECT_TIMEOUT_NS_DEFAULT = 5_000_000_000
 
 export class ChainContext {
@@ -45,7 +44,7 @@ export class ChainContext {
     return this.#protocol ?? 'tcp'
   }
 
-  /** Adds a service to the chain, all of whose services have to speak one protocol. */
+  /** Adds a service to the chain and checks that all of the chain's services use the same protocol. */
   visit(service: string): void {
     const protocol = serviceProtocol(this.source, service)
     this.#protocol ??= protocol
@@ -56,13 +55,13 @@ export class ChainContext {
     }
   }
 
-  /** Whether routers and splitters are left out, because the protocol asked for has no requests. */
+  /** Whether routers and splitters are skipped because the override protocol is L4. */
   get ignoresRoutes(): boolean {
     const override = this.request.overrideProtocol ?? ''
     return override !== '' && !seesRequests(override)
   }
 
-  /** A router or splitter was left out for the override. */
+  /** Records that the protocol override caused a router or splitter to be skipped. */
   routesIgnored(): void {
     this.effective.protocol = this.request.overrideProtocol ?? ''
   }
@@ -91,7 +90,10 @@ export class ChainContext {
   }
 }
 
-/** The protocol of a service by its own defaults, else by everyone's, else TCP. In lower case, however it was stored. */
+/**
+ * Returns a service's protocol in lower case: from its service-defaults, otherwise from proxy-defaults, otherwise
+ * `tcp`.
+ */
 export function serviceProtocol(source: EntrySource, service: string): string {
   return protocolOf(source, service).toLowerCase()
 }

@@ -1,14 +1,14 @@
 /**
- * The hash that tells a chain with overrides from the same chain without.
+ * The customization hash, which distinguishes a discovery chain with overrides from the same chain without them.
  *
- * Proxies on both sides of a federation name clusters after it, so it has to be Consul's to the digit: FNV-1, 64 bits,
- * over the structure of the overrides.
+ * Proxies on both sides of a federation use it in cluster names, so it must equal Consul's exactly: 64-bit FNV-1 over
+ * the structure of the overrides.
  *
  * Source: docs/protocol/federation.md §8.
  */
 import type { Nanoseconds } from '#base'
 
-/** Overrides that changed something while compiling; zero values for those that did not. */
+/** The overrides that affected compilation. The others have zero values. */
 export interface EffectiveOverrides {
   readonly meshGatewayMode: string
   readonly protocol: string

@@ -1,5 +1,6 @@
 /**
- * The ends of a chain: which target a name means after redirects and default subsets, and what it fails over to.
+ * Resolver nodes of a discovery chain: resolves a name to a target through redirects and default subsets, and adds its
+ * failover targets.
  */
 import {
   DiscoveryGraphNode,
@@ -13,11 +14,11 @@ import {
 import { serviceSni, type TargetName, targetId } from '../names.ts'
 import type { ChainContext } from './context.ts'
 
-/** The forms of portSni() and destinationSni(). */
+/** Matches the name formats of portSni() and destinationSni(). */
 const RESERVED_NAME = /^(?:[^.]+\.port|destination\.[^.]+)\../
 const DOTTED_PREFIX = 'service~'
 
-/** Collects the resolver nodes of a chain and the targets that they lead to. */
+/** Collects a chain's resolver nodes and their targets. */
 export class ChainResolvers {
   readonly nodes = new Map<string, DiscoveryGraphNode>()
   readonly targets = new Map<string, DiscoveryTarget>()
@@ -28,8 +29,7 @@ export class ChainResolvers {
   }
 
   /**
-   * Returns the key of the resolver node for a service or subset in this datacenter, and makes it where it is
-   * missing.
+   * Returns the key of the resolver node for a service or subset in this datacenter, creating the node if necessary.
    */
   nodeFor(service: string, subset: string): string {
     const { datacenter } = this.#context.request
@@ -45,8 +45,8 @@ export class ChainResolvers {
   }
 
   /**
-   * Distinguishes a service with dots in its name from another service's subset, named port or destination of the same spelling.
-   * A proxy would otherwise have one cluster for both, and send the calls of one to the other.
+   * Distinguishes a service with dots in its name from another service's subset, named port or destination with the
+   * same spelling. Otherwise a proxy would use one cluster for both and misroute their traffic.
    */
   #prefixOf({ service, subset }: TargetName): string {
     const dot = service.indexOf('.')
@@ -159,11 +159,11 @@ function redirected(name: TargetName, redirect: NonNullable<ServiceResolver['Red
   }
 }
 
-/** What a failover names, in its order, before redirects. */
+/** Returns the targets that a failover policy lists, in order, before redirects are applied. */
 function failoverNames(target: TargetName, policy: ResolverFailover): TargetName[] {
   const named = (service: string, subset: string, datacenter: string, peer: string): TargetName => ({
     service: service === '' ? target.service : service,
-    // A subset belongs to its service and its datacenter's entries: it stays only where the service does.
+    // A subset is defined per service, so it carries over only if the failover target is the same service.
     subset: subset === '' && (service === '' || service === target.service) && peer === '' ? target.subset : subset,
     datacenter: datacenter === '' ? target.datacenter : datacenter,
     peer,
@@ -179,7 +179,7 @@ function failoverNames(target: TargetName, policy: ResolverFailover): TargetName
   return datacenters.map((datacenter) => named(policy.Service, policy.ServiceSubset, datacenter, ''))
 }
 
-/** An entry that changes nothing is as good as none. */
+/** A resolver entry without any effective setting is equivalent to no entry. */
 function saysNothing(entry: ServiceResolver): boolean {
   return (
     entry.DefaultSubset === '' &&

@@ -1,5 +1,5 @@
 /**
- * The beginning of a chain: routes by request and splits by weight, down to resolvers.
+ * Router and splitter nodes of a discovery chain, which lead to its resolver nodes.
  */
 import {
   DiscoveryGraphNode,
@@ -15,9 +15,9 @@ import {
 import type { ChainContext } from './context.ts'
 import type { ChainResolvers } from './resolvers.ts'
 
-/** Most destinations of one splitter, with those of the splitters it leads to. */
+/** Maximum number of splits in one splitter, after flattening nested splitters. */
 export const MAX_SPLITS = 1024
-/** The most splitters that may lead to each other in a row. */
+/** Maximum nesting depth of splitters. */
 export const MAX_SPLITTER_DEPTH = 64
 
 /** Collects the router and splitter nodes of a chain. */
@@ -32,7 +32,7 @@ export class ChainRoutes {
     this.#resolvers = resolvers
   }
 
-  /** Makes the nodes from the start of the chain on, and returns the key of the first one. */
+  /** Builds the chain's nodes and returns the key of the start node. */
   start(): string {
     const { service } = this.#context.request
     this.#context.visit(service)
@@ -69,17 +69,17 @@ export class ChainRoutes {
       this.#context.fail(`detected circular reference: [${circle.join(' -> ')}]`)
     }
     if (this.nodes.has(key)) return key
-    if (this.#path.length >= MAX_SPLITTER_DEPTH) this.#context.tooLarge('splitters in a row', MAX_SPLITTER_DEPTH)
+    if (this.#path.length >= MAX_SPLITTER_DEPTH) this.#context.tooLarge('nested splitters', MAX_SPLITTER_DEPTH)
     this.#context.visit(service)
     this.#path.push(key)
     const splits = (entry.Splits ?? []).flatMap((split) => this.#splits(service, split))
     this.#path.pop()
-    if (splits.length > MAX_SPLITS) this.#context.tooLarge('destinations of a splitter', MAX_SPLITS)
+    if (splits.length > MAX_SPLITS) this.#context.tooLarge('splits in one splitter', MAX_SPLITS)
     this.nodes.set(key, node('splitter', service, { Splits: splits }))
     return key
   }
 
-  /** One split, or those of the splitter that it leads to, by their share of it. */
+  /** Flattens a split: if it points to another splitter, returns that splitter's splits with scaled weights. */
   #splits(own: string, split: ServiceSplit): DiscoverySplit[] {
     const service = split.Service || own
     const direct = split.ServiceSubset !== '' || service === own
@@ -106,10 +106,10 @@ function restOf(service: string): ServiceRoute {
   })
 }
 
-/** A percentage of a percentage, in hundredths of a percent. */
+/** Multiplies two percentages and rounds to a hundredth of a percent. */
 const share = (outer: number, inner: number) => Math.fround(Math.round(outer * inner) / 100)
 
-/** Headers that the outer split changes are changed for the inner one too; where both do, the inner one counts. */
+/** Applies the outer split's header modifiers to a nested split. On conflict, the nested split wins. */
 export function withHeadersOf(outer: ServiceSplit, inner: ServiceSplit | null): ServiceSplit | null {
   if (inner === null || (outer.RequestHeaders === null && outer.ResponseHeaders === null)) return inner
   return {

@@ -1,8 +1,9 @@
 /**
- * What the proxy of one service is told to do by everyone's and its own defaults: ConfigEntry.ResolveServiceConfig.
+ * Merges proxy-defaults and service-defaults into the central configuration of one service's proxy
+ * (ConfigEntry.ResolveServiceConfig).
  *
- * The service's own defaults come over those for all (proxy-defaults). For an upstream the strongest is what the service
- * says about it, then what it says about all upstreams, then the protocol that the upstream itself speaks.
+ * service-defaults override proxy-defaults. For an upstream the precedence is: the service's override for that
+ * upstream, the service's defaults for all upstreams, then the upstream's own protocol.
  */
 import {
   type MsgpackValue,
@@ -18,17 +19,17 @@ import { serviceProtocol } from './context.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
-/** Asks for the defaults of one service and of the upstreams that its proxy has. */
+/** A request for the defaults of a service and of its proxy's upstreams. */
 export interface ServiceConfigQuestion {
   readonly service: string
-  /** The proxy's mode as it is registered; `transparent` asks about upstreams that no one named. */
+  /** The proxy's registered mode. `transparent` also requests the configuration of implicit upstreams. */
   readonly mode: string
-  /** The gateway mode as the proxy is registered, which is stronger than that of the defaults. */
+  /** The proxy's registered mesh gateway mode, which overrides the defaults. */
   readonly meshGatewayMode: string
   readonly upstreams: readonly PeeredServiceName[]
 }
 
-/** Merges what entries say; facts about the answer are the caller's. */
+/** Merges the config entries. The calling code fills in the response's query metadata. */
 export function resolveServiceConfig(source: EntrySource, question: ServiceConfigQuestion): ServiceConfigResponse {
   const everyone = source.get('proxy-defaults', 'global')
   const own = source.get('service-defaults', question.service)
@@ -46,7 +47,10 @@ export function resolveServiceConfig(source: EntrySource, question: ServiceConfi
   return { ...base, UpstreamConfigs: upstreamConfigs(source, question, base, own) }
 }
 
-/** Settings beside `ProxyConfig`. TransparentProxy is merged by field; the others come whole from one of the two. */
+/**
+ * Merges the settings outside `ProxyConfig`. TransparentProxy is merged per field; each of the others is taken whole
+ * from one entry.
+ */
 function merged(everyone: ProxyDefaults | undefined, own: ServiceDefaults | undefined): Partial<ServiceConfigResponse> {
   const tproxy = own?.TransparentProxy
   const base = everyone?.TransparentProxy
@@ -64,7 +68,7 @@ function merged(everyone: ProxyDefaults | undefined, own: ServiceDefaults | unde
   }
 }
 
-/** What service-defaults say, under the names that a proxy's configuration has. */
+/** Converts service-defaults fields to the keys of a proxy's opaque `Config` map. */
 function ownConfig(own: ServiceDefaults | undefined): Config {
   if (own === undefined) return {}
   return said({
@@ -80,13 +84,13 @@ function ownConfig(own: ServiceDefaults | undefined): Config {
 const integer = (value: number | bigint | null | undefined) =>
   value === null || value === undefined ? null : BigInt(value)
 
-/** Returns a configuration without what is empty or zero. */
+/** Removes empty and zero values. */
 function said(config: Config): Config {
   const empty = (value: MsgpackValue) => value === null || value === '' || value === 0n
   return Object.fromEntries(Object.entries(config).filter(([, value]) => !empty(value)))
 }
 
-/** Under this name stands what counts for upstreams that no one named. */
+/** The wildcard upstream, whose configuration applies to implicit upstreams. */
 const ANY_UPSTREAM = '*'
 
 function upstreamConfigs(
@@ -166,7 +170,7 @@ function upstreamConfig(upstream: UpstreamConfig): Config {
   })
 }
 
-/** A nil inside an opaque map is never sent. */
+/** Removes null values, which are never sent inside an opaque map. */
 function present(config: Config): Config {
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== null))
 }

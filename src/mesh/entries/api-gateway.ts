@@ -1,6 +1,6 @@
 /**
- * API gateways: api-gateway, its routes (http-route, tcp-route) and certificates, and bound-api-gateway, which servers make
- * of them.
+ * Config entry kinds for API gateways: api-gateway, its routes (http-route, tcp-route), its certificates, and
+ * bound-api-gateway, which the servers derive from them.
  */
 import { createPrivateKey } from 'node:crypto'
 import type { ApiGateway, BoundApiGateway, FileSystemCertificate, HttpRoute, InlineCertificate, TcpRoute } from '#codec'
@@ -14,7 +14,7 @@ function* apiGatewayProblems(entry: ApiGateway): Generator<string> {
   }
 }
 
-/** Whether key and certificate match is not checked. */
+/** Does not check that the key matches the certificate. */
 function* certificateProblems(entry: InlineCertificate): Generator<string> {
   try {
     createPrivateKey(entry.PrivateKey)
@@ -25,7 +25,7 @@ function* certificateProblems(entry: InlineCertificate): Generator<string> {
 }
 
 export const apiGateway: EntryKind<ApiGateway> = {
-  about: 'A gateway to the mesh, whose routes are entries of their own.',
+  about: 'An API gateway into the mesh. Its routes are separate config entries.',
   example: { Name: 'api', Listeners: [{ Name: 'http', Port: 8080, Protocol: 'http' }] },
   read: 'service',
   write: 'mesh',
@@ -37,7 +37,7 @@ export const apiGateway: EntryKind<ApiGateway> = {
 }
 
 export const httpRoute: EntryKind<HttpRoute> = {
-  about: 'Which HTTP requests of an API gateway go to which service.',
+  about: 'Routes the HTTP requests of an API gateway to services.',
   example: {
     Name: 'to-web',
     Parents: [{ Kind: 'api-gateway', Name: 'api' }],
@@ -48,7 +48,7 @@ export const httpRoute: EntryKind<HttpRoute> = {
 }
 
 export const tcpRoute: EntryKind<TcpRoute> = {
-  about: 'The service that gets the connections of a port of an API gateway.',
+  about: 'Routes the TCP connections of an API gateway listener to a service.',
   example: { Name: 'to-database', Parents: [{ Kind: 'api-gateway', Name: 'api' }], Services: [{ Name: 'database' }] },
   read: 'mesh',
   write: 'mesh',
@@ -56,21 +56,21 @@ export const tcpRoute: EntryKind<TcpRoute> = {
 }
 
 export const fileSystemCertificate: EntryKind<FileSystemCertificate> = {
-  about: 'The certificate of an API gateway, in files beside it.',
+  about: 'A certificate for an API gateway, read from files on the host of the gateway.',
   example: { Name: 'shop', Certificate: '/etc/gateway/shop.crt', PrivateKey: '/etc/gateway/shop.key' },
   read: 'mesh',
   write: 'mesh',
 }
 
 export const inlineCertificate: EntryKind<InlineCertificate> = {
-  about: 'The certificate of an API gateway with its key, kept by the servers.',
+  about: 'A certificate and private key for an API gateway, stored on the servers.',
   read: 'mesh',
   write: 'mesh',
   problems: certificateProblems,
 }
 
 export const boundApiGateway: EntryKind<BoundApiGateway> = {
-  about: 'Which routes and certificates the listeners of an API gateway have. Servers write it.',
+  about: 'The routes and certificates bound to the listeners of an API gateway. Written by the servers.',
   read: 'service',
   write: 'mesh',
 }

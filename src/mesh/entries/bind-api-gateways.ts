@@ -1,12 +1,12 @@
 /**
- * Which routes and certificates each listener of an API gateway has: the entry `bound-api-gateway`, which servers make of what
- * users write, and which gateways are configured by.
+ * Binds routes and certificates to the listeners of an API gateway. The servers derive the `bound-api-gateway` entry
+ * from the entries that users write, and gateways are configured from it.
  */
 import { foldCase } from '#base'
 import { type ApiGateway, BoundApiGateway, type ConfigEntryKind, type HttpRoute, type TcpRoute } from '#codec'
 import type { EntrySource } from './entry-source.ts'
 
-/** The kinds that bindings are made of. */
+/** The entry kinds that affect bindings. */
 export const BINDING_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
   'api-gateway',
   'http-route',
@@ -19,7 +19,7 @@ type Listener = NonNullable<ApiGateway['Listeners']>[number]
 type Route = HttpRoute | TcpRoute
 type Reference = NonNullable<Listener['TLS']['Certificates']>[number]
 
-/** Binds the routes that name a gateway to its listeners, and the certificates there are. */
+/** Binds a gateway's listeners to the routes that reference them and to the certificates that exist. */
 export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundApiGateway {
   const routes: readonly Route[] = [...source.all('http-route'), ...source.all('tcp-route')]
   const bound = (gateway.Listeners ?? []).map((listener) => ({
@@ -44,7 +44,7 @@ export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundA
 
 const referenceTo = ({ Kind, Name }: Route): Reference => ({ Kind, Name, SectionName: '' })
 
-/** Whether a route names the listener, or the gateway as a whole. */
+/** Whether a route references the listener or the whole gateway. */
 function isFor({ Parents }: Route, gateway: string, listener: Listener): boolean {
   return (Parents ?? []).some(
     ({ Kind, Name, SectionName }) =>
@@ -54,7 +54,7 @@ function isFor({ Parents }: Route, gateway: string, listener: Listener): boolean
   )
 }
 
-/** Whether the listener takes what the route is for: its protocol, and one of its hosts. */
+/** Whether the listener accepts the route's protocol and at least one of its hostnames. */
 function fits(route: Route, { Protocol, Hostname }: Listener): boolean {
   if (route.Kind === 'tcp-route') return Protocol === 'tcp'
   const hosts = route.Hostnames ?? []
@@ -64,7 +64,7 @@ function fits(route: Route, { Protocol, Hostname }: Listener): boolean {
   )
 }
 
-/** Whether a host name, which may have a wildcard as its first label, covers another one. */
+/** Whether a hostname, whose first label may be a wildcard, matches another hostname. */
 export function covers(name: string, other: string): boolean {
   if (name === '' || name === '*') return true
   return name.startsWith('*.') ? foldCase(other).endsWith(foldCase(name.slice(1))) : foldCase(name) === foldCase(other)

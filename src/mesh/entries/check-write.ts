@@ -1,6 +1,6 @@
 /**
- * Whether a write leaves everything that depends on it in order: chains that lead to the service, its intentions on
- * requests, the gateways that offer it. Nothing half valid is stored.
+ * Validates a config entry write against everything that depends on the entry: discovery chains that reach the service,
+ * its L7 intentions, and the gateways that expose it. A write that would leave any of them invalid is rejected.
  */
 import { canonicalHost, formatHostPort, HanseError } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
@@ -14,7 +14,7 @@ import { frozen } from './frozen.ts'
 import { storedEntry } from './normalize.ts'
 import { validateEntry } from './validate.ts'
 
-/** The kinds that chains are made of. */
+/** The entry kinds that discovery chains are compiled from. */
 const CHAIN_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
   'service-defaults',
   'service-resolver',
@@ -23,10 +23,10 @@ const CHAIN_KINDS: ReadonlySet<ConfigEntryKind> = new Set([
 ])
 
 /**
- * Checks the write of an entry against the entries there are.
+ * Validates a write against the existing config entries.
  *
- * @param datacenter - where chains are evaluated: the one whose entries these are
- * @returns the entry as it is to be stored: normalised, with its hash
+ * @param datacenter - the datacenter that stores the entries; chains are compiled for it
+ * @returns the entry to store: normalized, with its hash
  * @throws HanseError ENTRY_INVALID, CHAIN_INVALID, CHAIN_TOO_LARGE
  */
 export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: string): ConfigEntry {
@@ -44,8 +44,8 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
 }
 
 /**
- * Several services may have the same destination, and callers that may use both reach the older one. So an older entry must
- * not add an address that a newer one has: it would take its calls.
+ * Several services may have the same destination address, and callers that are allowed to use both reach the older one.
+ * An older entry therefore must not add an address of a newer entry: it would hijack that service's traffic.
  */
 function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined
@@ -61,12 +61,12 @@ function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | unde
   return taken && `Destination.Addresses: ${JSON.stringify(taken)} is the destination of another service`
 }
 
-/** Checks the removal of an entry; one that does not exist may be removed. */
+/** Validates the deletion of an entry. Deleting an entry that does not exist is allowed. */
 export function checkDelete(source: EntrySource, kind: ConfigEntryKind, name: string, datacenter: string): void {
   if (source.get(kind, name) !== undefined) checkChange(source, { kind, name, entry: undefined }, datacenter)
 }
 
-/** Plain text into the mesh has to be allowed for the mesh as a whole first. */
+/** Permissive mTLS must first be enabled in the `mesh` config entry. */
 function checkPermissive(source: EntrySource, entry: ConfigEntry): void {
   if (entry.Kind !== 'proxy-defaults' && entry.Kind !== 'service-defaults') return
   if (entry.MutualTLSMode !== 'permissive' || source.get('mesh', 'mesh')?.AllowEnablingPermissiveMutualTLS) return
@@ -117,7 +117,7 @@ function failureOf(check: () => void): HanseError | undefined {
   }
 }
 
-/** Compiles the chain of each service once, which throws if it is invalid. */
+/** Returns a memoized protocol lookup. It compiles the service's chain, so it throws if the chain is invalid. */
 function protocolsIn(source: EntrySource, datacenter: string): ProtocolOf {
   const protocols = new Map<string, string>()
   return (service) => {
@@ -127,7 +127,7 @@ function protocolsIn(source: EntrySource, datacenter: string): ProtocolOf {
   }
 }
 
-/** By service, the others whose entries name it. */
+/** Maps each service to the services whose entries reference it. */
 function namedBy(source: EntrySource): Map<string, Set<string>> {
   const users = new Map<string, Set<string>>()
   const note = (user: string, named: string | undefined) => {
@@ -151,7 +151,7 @@ function namedBy(source: EntrySource): Map<string, Set<string>> {
   return users
 }
 
-/** A service and all whose chains may lead to it, itself first. */
+/** Returns the service, followed by all services whose chains may reach it. */
 function dependents(source: EntrySource, service: string): string[] {
   const users = namedBy(source)
   const found = new Set([service])
@@ -159,7 +159,7 @@ function dependents(source: EntrySource, service: string): string[] {
   return [service, ...[...found].filter((name) => name !== service).sort()]
 }
 
-/** Every service that an entry is about. */
+/** Returns every service that a config entry applies to. */
 function allServices(source: EntrySource): string[] {
   const names = [
     ...source.all('service-router'),

@@ -1,9 +1,10 @@
 /**
- * What Consul refuses although it can be stored and read: its secondaries check entries when they copy them, leave such
- * out, and report that replication has failed.
+ * Validation for compatibility with Consul: entries that Hanse could store and read, but Consul rejects. A Consul
+ * secondary validates entries during replication, skips invalid ones, and reports that replication failed.
  *
- * What an earlier release took stays as it is, and may be written again: only a problem that an entry did not have before
- * is a reason to refuse it. So it is with extensions of Envoy that make no sense, which earlier releases kept and no proxy had.
+ * Entries that an earlier release accepted are kept and may be rewritten: a write is rejected only for a problem that
+ * the entry did not have before. The same applies to invalid Envoy extensions, which earlier releases stored but never
+ * sent to a proxy.
  */
 import type {
   ApiGateway,
@@ -21,7 +22,7 @@ import type { EntrySource } from './entry-source.ts'
 import { firstNewProblem } from './envoy/new-problems.ts'
 import { repeated } from './routes.ts'
 
-/** The first problem that an entry of this kind and name has now, and had not before. */
+/** Returns the first problem that the write introduces in the entry with this kind and name. */
 export function newProblem(
   before: EntrySource,
   after: EntrySource,
@@ -66,7 +67,7 @@ function* problemsOf(source: EntrySource, kind: ConfigEntryKind, name: string): 
   }
 }
 
-/** An external service is called by its SNI, so its resolver must not lead elsewhere. */
+/** An external service is dialed by its SNI, so its resolver must not redirect traffic. */
 function* externalProblems(source: EntrySource, service: string): Generator<string> {
   const resolver = source.get('service-resolver', service)
   if (!resolver || !source.get('service-defaults', service)?.ExternalSNI) return
@@ -92,11 +93,11 @@ function* destinationProblems(entry: ServiceDefaults | undefined): Generator<str
   if (!entry?.Destination) return
   if (entry.UpstreamConfig !== null) yield 'UpstreamConfig and Destination are mutually exclusive'
   const addresses = entry.Destination.Addresses ?? []
-  if (addresses.some((address) => address.includes('*'))) yield 'Destination: a wildcard is no address'
+  if (addresses.some((address) => address.includes('*'))) yield 'Destination: an address cannot contain a wildcard'
   for (const address of repeated(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
 }
 
-/** Both kinds of gateway would be services of one name. */
+/** An ingress gateway and a terminating gateway with the same name would be the same service. */
 function* namesakeProblems(
   source: EntrySource,
   kind: ConfigEntryKind,

@@ -1,5 +1,6 @@
 /**
- * The body of a config entry → a typed entry. Keys in CamelCase or snake_case; unknown ones are refused, all at once.
+ * Decodes a request body into a typed config entry. Keys may be CamelCase or snake_case. Unknown keys are rejected and
+ * reported together.
  */
 import { HanseError } from '#base'
 import { type ConfigEntry, configEntryFromJson, isConfigEntryKind, parseGoJson, type ReadProblems } from '#codec'
@@ -9,9 +10,9 @@ import { multierror } from './multierror.ts'
 export const MAX_LISTED_PROBLEMS = 50
 
 /**
- * Reads the JSON text of an entry, as PUT /v1/config gets it.
+ * Decodes the JSON body of PUT /v1/config.
  *
- * @throws HanseError ENTRY_DECODE, its fact `problem` without the frame
+ * @throws HanseError ENTRY_DECODE; its `problem` fact is the message without the prefix
  */
 export function decodeEntryJson(text: string): ConfigEntry {
   return entryFromValue(parsed(() => parseGoJson(text)))
@@ -27,9 +28,9 @@ function parsed(parse: () => unknown): unknown {
 }
 
 /**
- * Reads an entry from a parsed value.
+ * Decodes an entry from a parsed value.
  *
- * @param isMeaningless - whether a key that the entry does not have can be left out of it, such as `Sources[0].Namespace`
+ * @param isMeaningless - whether an unknown key can be ignored, such as `Sources[0].Namespace`
  * @throws HanseError ENTRY_DECODE
  */
 export function entryFromValue(value: unknown, isMeaningless: (key: string) => boolean = () => false): ConfigEntry {

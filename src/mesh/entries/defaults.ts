@@ -1,5 +1,5 @@
 /**
- * The kinds of entries that hold for many at once: service-defaults, proxy-defaults, mesh.
+ * Config entry kinds that hold defaults: service-defaults, proxy-defaults and mesh.
  */
 import {
   configEntryName,
@@ -16,7 +16,7 @@ import { multierror } from './multierror.ts'
 const LOG_TYPES: ReadonlySet<string> = new Set(['', 'stdout', 'stderr', 'file'])
 const MUTUAL_TLS_MODES: ReadonlySet<string> = new Set(['', 'strict', 'permissive'])
 const PROTOCOLS: ReadonlySet<string> = new Set(['', 'tcp', 'http', 'http2', 'grpc'])
-/** The largest number that a proxy counts to. */
+/** Maximum rate limit that Envoy supports (uint32). */
 const MAX_RATE = 2 ** 32 - 1
 const BALANCE: ReadonlySet<string> = new Set(['', 'exact_balance'])
 
@@ -82,7 +82,7 @@ function* rateProblems({
 const mutualTlsMode = (mode: string) =>
   `invalid MutualTLSMode ${JSON.stringify(mode)}: must be "strict" or "permissive"`
 
-/** Several wrong fields make one text. */
+/** Reports all invalid fields in one message. */
 function* serviceDefaultsProblems(entry: ServiceDefaults): Generator<string> {
   if (entry.Name === '*') yield 'service-defaults name must be the name of a service, and not a wildcard'
   const problems = [...fieldProblems(entry)]
@@ -143,7 +143,7 @@ function* meshProblems(entry: Mesh): Generator<string> {
   }
 }
 
-/** Checks the oldest and the newest TLS version of one side. */
+/** Validates the minimum and maximum TLS version for one direction. */
 export function* tlsVersionProblems(min: string, max: string): Generator<string> {
   for (const version of [min, max]) {
     if (version !== '' && !TLS_RANK.has(version)) {
@@ -157,7 +157,7 @@ export function* tlsVersionProblems(min: string, max: string): Generator<string>
 }
 
 export const serviceDefaults: EntryKind<ServiceDefaults> = {
-  about: 'How a service is spoken to: its protocol, and limits for calls.',
+  about: 'Defaults for one service, such as its protocol and connection limits.',
   example: { Name: 'web', Protocol: 'http', MaxInboundConnections: 1024 },
   read: 'service',
   write: 'service',
@@ -167,7 +167,7 @@ export const serviceDefaults: EntryKind<ServiceDefaults> = {
 }
 
 export const proxyDefaults: EntryKind<ProxyDefaults> = {
-  about: 'What counts for all proxies where nothing else is said.',
+  about: 'Global defaults for all proxies.',
   example: { Name: 'global', Config: { protocol: 'http' }, MeshGateway: { Mode: 'local' } },
   read: 'anyone',
   write: 'mesh',
@@ -181,7 +181,7 @@ export const proxyDefaults: EntryKind<ProxyDefaults> = {
 }
 
 export const mesh: EntryKind<Mesh> = {
-  about: 'What counts for the whole mesh, such as the oldest version of TLS.',
+  about: 'Mesh-wide settings, such as the minimum TLS version.',
   example: { TLS: { Incoming: { TLSMinVersion: 'TLSv1_2' } } },
   read: 'anyone',
   write: 'mesh',

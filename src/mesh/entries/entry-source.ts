@@ -1,5 +1,6 @@
 /**
- * Where entries are read from: the tables of a server, a set in a test, or either with one change on top.
+ * Read access to config entries: a server's tables, an in-memory set in tests, or either with one pending change
+ * applied.
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
 
@@ -10,7 +11,7 @@ export interface EntrySource {
   all<K extends ConfigEntryKind>(kind: K): readonly EntryOf<K>[]
 }
 
-/** The one change that a write makes: `entry` is undefined when it is removed. */
+/** A single write. `entry` is undefined for a deletion. */
 export interface EntryChange {
   readonly kind: ConfigEntryKind
   readonly name: string
@@ -38,7 +39,7 @@ export class EntrySet implements EntrySource {
     return sortedByName([...(this.#byKind.get(kind)?.values() ?? [])].filter((entry) => isOf(kind, entry)))
   }
 
-  /** Every entry, by kind and name. */
+  /** Returns all entries, sorted by kind and name. */
   entries(): readonly ConfigEntry[] {
     return [...this.#byKind.keys()].sort().flatMap((kind) => this.all(kind))
   }
@@ -57,7 +58,7 @@ function sortedByName<E extends ConfigEntry>(entries: E[]): E[] {
   return entries.sort((a, b) => (configEntryName(a) < configEntryName(b) ? -1 : 1))
 }
 
-/** A source as it would be after a change; nothing is copied. */
+/** Returns a view of the source with the change applied, without copying it. */
 export function withChange(source: EntrySource, change: EntryChange): EntrySource {
   return {
     get: (kind, name) => {

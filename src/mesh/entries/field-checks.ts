@@ -1,22 +1,22 @@
 /**
- * Checks of single values that end up in Envoy's configuration. Each returns why the value is invalid, as the rest of a
- * sentence that starts with the field's name, or undefined.
+ * Validation of individual values that end up in Envoy's configuration. Each check returns undefined if the value is
+ * valid, or else a reason to append to the field name.
  */
 import { checkProxyRegex, type FilterWork, RegexProblem } from '#codec'
 
-/** Envoy's limit for the name and for the value of a header that it adds. */
+/** Envoy's size limit for the name and for the value of an added header. */
 const MAX_HEADER_BYTES = 16_384
 const MAX_HOST_CHARACTERS = 253
 const MAX_PORT = 65_535
 /** RFC 9110 §5.6.2. */
 const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
-/** Underscores are not in RFC 1123, but service names and real hosts have them. */
+/** RFC 1123 does not allow underscores, but service names and real hosts contain them. */
 const HOST_LABEL = /^[0-9A-Za-z_](?:[0-9A-Za-z_-]{0,61}[0-9A-Za-z_])?$/
 
 /**
- * Checks an RE2 pattern: its syntax, and the size of its program.
+ * Checks the syntax and program size of an RE2 pattern.
  *
- * @param work - bounds the work on all patterns that are checked with it
+ * @param work - a budget shared by all patterns that are checked with it
  */
 export function regexProblem(pattern: string, work?: FilterWork): string | undefined {
   try {
@@ -40,7 +40,7 @@ export function modifiedHeaderProblem(name: string): string | undefined {
   return `must not be ${JSON.stringify(name)}: Envoy does not modify the Host header or pseudo-headers`
 }
 
-/** Checks a header value as Envoy receives it, so after `%` is escaped. format-string.ts checks the variables in it. */
+/** Checks a header value as Envoy receives it, that is, after `%` is escaped. format-string.ts checks its variables. */
 export function headerValueProblem(value: string): string | undefined {
   if (Buffer.byteLength(value) > MAX_HEADER_BYTES) return `must be ${MAX_HEADER_BYTES} bytes or fewer`
   return controlCharacterProblem(value.replaceAll('\t', ' '))
@@ -51,7 +51,7 @@ export function controlCharacterProblem(text: string): string | undefined {
   return /[^ -~\u0080-\uffff]/.test(text) ? 'must not contain control characters' : undefined
 }
 
-/** Checks an HTTP method. Of the token characters, those that are operators in a pattern are invalid: `*` is no wildcard. */
+/** Checks an HTTP method. Token characters that are regex operators are rejected, so `*` cannot act as a wildcard. */
 export function methodProblem(method: string): string | undefined {
   return /^[0-9A-Za-z_-]{1,64}$/.test(method) ? undefined : `is not a valid HTTP method: ${JSON.stringify(method)}`
 }
@@ -72,7 +72,11 @@ export function rangeProblem(value: number | bigint, min: number, max: number): 
   return value >= min && value <= max ? undefined : `must be from ${min} to ${max}, not ${value}`
 }
 
-/** Checks a TCP port. @param options.optional - whether 0 is valid and means that none is set */
+/**
+ * Checks a TCP port.
+ *
+ * @param options.optional - whether 0 (not set) is valid
+ */
 export function portProblem(port: number, { optional = false } = {}): string | undefined {
   return rangeProblem(port, optional ? 0 : 1, MAX_PORT)
 }

@@ -1,12 +1,13 @@
 /**
- * Envoy's format strings, as which it reads the value of every header that it adds: `%%` is a percent sign, and
- * `%NAME(argument):length%` a variable. Envoy rejects a whole route table for one unknown variable or stray `%`.
+ * Validates Envoy format strings. Envoy parses the value of every added header as one: `%%` is a percent sign, and
+ * `%NAME(argument):length%` is a variable (command operator). A single unknown variable or stray `%` makes Envoy reject
+ * the whole route configuration.
  *
- * The variables and their forms are those that Envoy 1.40 accepts.
+ * The variables and their syntax are the ones that Envoy 1.40 accepts.
  */
 import { onFirstUse } from '#base'
 
-/** How a variable is written. */
+/** The syntax of a variable. */
 interface VariableForm {
   /** Matches the valid arguments. It matches the empty string if the argument is optional. */
   readonly argument: RegExp
@@ -73,7 +74,7 @@ const FORMS: readonly (readonly [names: string, form: VariableForm])[] = [
   ['METADATA', { argument: /^(?:DYNAMIC|ROUTE|CLUSTER|UPSTREAM_HOST|LISTENER|VIRTUAL_HOST):./, truncates: true }],
   ['FILTER_STATE UPSTREAM_FILTER_STATE', { argument: /^[^:]+(?::PLAIN|:TYPED|:FIELD:[^:]+)?$/, truncates: true }],
   ['PER_REQUEST_STATE', { argument: /^[^:]+$/ }],
-  // Only Envoy can parse these arguments. If it rejects one, the xDS server leaves out that route or the access log.
+  // Only Envoy can parse these arguments. If it rejects one, the xDS server omits that route or the access log.
   ['CEL TYPED_CEL COALESCE', { argument: /./, truncates: true }],
   ['PATH', { argument: /^(?:[WN]Q(?::(?:ORIG|PATH|ORIG_OR_PATH))?)?$/, truncates: true }],
   ['QUERY_PARAMS', { argument: /^(?:ORIG|DECODED)?$/, truncates: true }],
@@ -92,11 +93,11 @@ export const formatVariables = onFirstUse(
 /** An escaped percent sign, a variable, or a stray percent sign. */
 const PERCENT = /%%|%([A-Z0-9_]+)(?:\((.*?)\))?(:\d{1,9})?%|%/g
 
-/** Why Envoy would reject a format string, as the rest of a sentence that starts with the field's name. */
+/** Returns why Envoy would reject a format string, as a reason to append to the field name. */
 export function formatStringProblem(value: string): string | undefined {
   for (const [text, name, argument = '', length] of value.matchAll(PERCENT)) {
     if (text === '%%') continue
-    if (name === undefined) return 'has a "%" that starts no Envoy variable: write "%%" for a percent sign'
+    if (name === undefined) return 'has a "%" that does not start an Envoy variable: write "%%" for a percent sign'
     const form = formatVariables().get(name)
     if (!form) return `has the unknown Envoy variable ${JSON.stringify(text)}: write "%%" for a percent sign`
     if (!form.argument.test(argument) || (length !== undefined && !form.truncates)) {
@@ -115,18 +116,20 @@ const READS_PROXY = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
 const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
 
 /**
- * Why a header value could send the secrets of a proxy, such as its ACL token, to a service. The owner of a service writes its
- * routes, and the proxies of all its callers apply them.
+ * Returns why a header value could leak a proxy's secrets, such as its ACL token, to a service. A service's owner
+ * writes its routes, and the proxies of all its callers apply them.
  *
- * This searches the text and does not parse it, so that the result does not depend on how an Envoy splits it into variables.
+ * This searches the string instead of parsing it, so that the result does not depend on how a given Envoy version
+ * splits it into variables.
  */
 export function disclosureProblem(value: string): string | undefined {
-  if (value.includes('\\') && METADATA_VARIABLE.test(value)) return 'must not have a backslash and a metadata variable'
+  if (value.includes('\\') && METADATA_VARIABLE.test(value))
+    return 'must not contain both a backslash and a metadata variable'
   const isLiteral = !value.replaceAll('%%', '').includes('%')
   const variable = isLiteral ? undefined : READS_PROXY.exec(value)?.[0]
   return variable && `must not use ${variable}…)%, which can read the secrets of the proxy`
 }
 
-/** A header value that is safe to send to Envoy: one that was stored with a disclosureProblem() becomes plain text. */
+/** Makes a header value safe to send to Envoy: a stored value that has a disclosureProblem() becomes plain text. */
 export const withoutDisclosure = (value: string): string =>
   disclosureProblem(value) === undefined ? value : value.replaceAll('%', '')

@@ -1,8 +1,8 @@
 /**
- * Values that leave this folder do not change any more, whoever holds them.
+ * Deep freeze, which makes the values that this module returns immutable.
  */
 
-/** Freezes a value and all that it holds; bytes cannot be frozen and stay as they are. */
+/** Freezes a value recursively. Byte arrays cannot be frozen and are left as they are. */
 export function frozen<T>(value: T): T {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || Object.isFrozen(value)) return value
   Object.freeze(value)

@@ -1,5 +1,5 @@
 /**
- * Gateways at the edge of the mesh: ingress-gateway, terminating-gateway.
+ * Config entry kinds for gateways at the edge of the mesh: ingress-gateway and terminating-gateway.
  */
 import type { IngressGateway, IngressListener, TerminatingGateway } from '#codec'
 import type { EntryKind } from './kind.ts'
@@ -49,7 +49,7 @@ function* terminatingProblems(entry: TerminatingGateway): Generator<string> {
 }
 
 export const ingressGateway: EntryKind<IngressGateway> = {
-  about: 'Services that are called from outside of the mesh, and the ports on which they are.',
+  about: 'The services that an ingress gateway exposes outside the mesh, and their ports.',
   example: {
     Name: 'ingress',
     Listeners: [{ Port: 8080, Protocol: 'http', Services: [{ Name: 'web', Hosts: ['shop.example.com'] }] }],
@@ -69,7 +69,7 @@ export const ingressGateway: EntryKind<IngressGateway> = {
 }
 
 export const terminatingGateway: EntryKind<TerminatingGateway> = {
-  about: 'Services outside of the mesh that its services call.',
+  about: 'The external services that mesh services reach through a terminating gateway.',
   example: { Name: 'terminating', Services: [{ Name: 'billing', SNI: 'billing.example.com' }] },
   read: 'service',
   write: 'mesh',

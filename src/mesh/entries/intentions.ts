@@ -1,5 +1,5 @@
 /**
- * service-intentions: who may call a service, and with which requests.
+ * The service-intentions config entry: which services may call a service (L4), and with which requests (L7).
  */
 import { foldCase } from '#base'
 import type { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
@@ -32,9 +32,9 @@ function* sourceProblems(at: string, source: SourceIntention, anyDestination: bo
   yield* wildcardProblems(`${at}.Name`, source.Name)
   if (source.Datacenter !== '') {
     if (!DATACENTER_NAME.test(source.Datacenter)) {
-      yield `${at}.Datacenter ${JSON.stringify(source.Datacenter)} may only have a-z, 0-9, - and _, at most 64`
+      yield `${at}.Datacenter ${JSON.stringify(source.Datacenter)} may only contain a-z, 0-9, - and _, and at most 64 characters`
     }
-    if (source.Peer !== '') yield `${at}.Datacenter cannot be set beside Peer`
+    if (source.Peer !== '') yield `${at}.Datacenter cannot be set with Peer`
   }
   if (source.SamenessGroup !== '') yield `${at}.SamenessGroup requires Consul Enterprise`
   if (source.Type !== 'consul') yield `${at}.Type must be set to 'consul'`
@@ -86,7 +86,7 @@ function* httpProblems(at: string, http: HttpPermission): Generator<string> {
   if (paths === 0 && headers.length === 0 && methods.length === 0) yield `${at} should not be empty`
 }
 
-/** Intentions of a destination, the most particular first. */
+/** Fills in defaults and sorts the sources by precedence, most specific first. */
 function normalizeIntentions(entry: ServiceIntentions): ServiceIntentions {
   const sources = (entry.Sources ?? []).filter((source) => source !== null)
   const filled: SourceIntention[] = sources.map((source) => ({
@@ -111,14 +111,16 @@ function upperMethods(permission: IntentionPermission | null): IntentionPermissi
   }
 }
 
-/** Exact names before wildcards, the destination's before the source's. */
+/**
+ * Returns an intention's precedence. Exact names outrank wildcards, and the destination matters more than the source.
+ */
 export function intentionPrecedence(source: string, destination: string): number {
   if (destination === '*') return source === '*' ? 5 : 6
   return source === '*' ? 8 : 9
 }
 
 export const serviceIntentions: EntryKind<ServiceIntentions> = {
-  about: 'Who may call a service. The page Intentions has a form for it.',
+  about: 'Which services may call a service. You can also edit these on the Intentions page.',
   example: { Name: 'web', Sources: [{ Name: 'shop', Action: 'allow' }] },
   read: 'intention',
   write: 'intention',

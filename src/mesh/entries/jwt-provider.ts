@@ -1,11 +1,11 @@
 /**
- * jwt-provider: whose tokens intentions may ask for.
+ * The jwt-provider config entry: an issuer of JSON Web Tokens that intentions can require.
  */
 import type { JwtProvider } from '#codec'
 import type { EntryKind } from './kind.ts'
 
 export const jwtProvider: EntryKind<JwtProvider> = {
-  about: 'Who makes the JSON Web Tokens that intentions ask for.',
+  about: 'An issuer of JSON Web Tokens that intentions can require.',
   example: {
     Name: 'accounts',
     Issuer: 'https://accounts.example.com',

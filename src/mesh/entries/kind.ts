@@ -1,27 +1,28 @@
 /**
- * What is to be said of a kind of config entry besides its fields. kinds.ts has all of them.
+ * The definition of a config entry kind: description, ACL requirements, normalization and validation. kinds.ts lists
+ * all kinds.
  */
 import type { ConfigEntry } from '#codec'
 
-/** What a right is on: the service or the intentions of an entry's name, or the mesh. */
+/** The ACL resource that guards an entry: the service or the intentions with the entry's name, or the mesh. */
 export type EntryRight = 'service' | 'intention' | 'mesh'
 
-/** A kind of config entry. Its fields are a shape of `#codec`, since they are also what goes over the wire. */
+/** A config entry kind. Its fields are defined by a schema in `#codec`, because they are also the wire format. */
 export interface EntryKind<E extends ConfigEntry> {
-  /** What it is for, in a sentence for those who write one. */
+  /** A one-sentence description for users. */
   readonly about: string
-  /** An entry to begin with, without its kind; none where servers write the entries. */
+  /** A sample entry without its `Kind`. Absent for kinds that the servers write. */
   readonly example?: Readonly<Record<string, unknown>>
-  /** What a reader needs the right to read; nobody is kept from what every proxy has to know. */
+  /** The ACL resource that needs read access; `anyone` for entries that every proxy must read. */
   readonly read: EntryRight | 'anyone'
-  /** What a writer needs the right to write. */
+  /** The ACL resource that needs write access. */
   readonly write: EntryRight
-  /** The kind of the custom resource of Kubernetes, and the only name that it may have. */
+  /** The kind of the Kubernetes custom resource (CRD), and its required name if it is a singleton. */
   readonly resource?: { readonly kind: string; readonly onlyName?: string }
-  /** The services that an entry leads to, which its writer has to be allowed to read. */
+  /** The services that the entry routes traffic to. Writing the entry requires read access to them. */
   leadsTo?(entry: E): readonly (string | undefined)[]
-  /** Fills in what a write may leave out. */
+  /** Fills in defaults for omitted fields. */
   normalize?(entry: E): E
-  /** What is wrong with an entry by itself; a write is refused with the first problem. */
+  /** Validates the entry in isolation. A write is rejected with the first problem. */
   problems?(entry: E): Iterable<string>
 }

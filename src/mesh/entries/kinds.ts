@@ -1,5 +1,5 @@
 /**
- * All kinds of config entries. A kind that has fields in `#codec` and is missing here does not compile.
+ * Registry of all config entry kinds. Omitting a kind that has a schema in `#codec` is a compile error.
  */
 import type { ConfigEntry, ConfigEntryKind, EntryOf } from '#codec'
 import {
@@ -19,7 +19,7 @@ import { exportedServices, samenessGroup } from './partners.ts'
 import { serviceResolver } from './resolver.ts'
 import { serviceRouter, serviceSplitter } from './routes.ts'
 
-/** Defaults come first, here and where all kinds are written one after the other: routes are refused without them. */
+/** Defaults come first, and bulk writes use this order: routes are rejected until the defaults set an L7 protocol. */
 export const ENTRY_KINDS: { readonly [K in ConfigEntryKind]: EntryKind<EntryOf<K>> } = {
   'proxy-defaults': proxyDefaults,
   mesh,
@@ -41,7 +41,7 @@ export const ENTRY_KINDS: { readonly [K in ConfigEntryKind]: EntryKind<EntryOf<K
   'sameness-group': samenessGroup,
 }
 
-/** The kind of an entry. An entry's own kind says which it belongs to, so any of them may be handed to it. */
+/** Returns the definition of a kind. The cast is safe as long as it is only used with entries of that kind. */
 export function entryKind(kind: ConfigEntryKind): EntryKind<ConfigEntry> {
   return ENTRY_KINDS[kind] as EntryKind<ConfigEntry>
 }

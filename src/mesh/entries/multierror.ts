@@ -1,8 +1,8 @@
 /**
- * Several errors in one text, in the form that Consul's users know.
+ * Formats several errors as one message, in the format that Consul uses.
  */
 
-/** `1 error occurred:`, one line each, an empty line at the end. */
+/** Produces `1 error occurred:`, one line per error, and a trailing empty line. */
 export function multierror(errors: readonly string[]): string {
   const head = errors.length === 1 ? '1 error occurred:' : `${errors.length} errors occurred:`
   return `${head}\n${errors.map((error) => `\t* ${error}`).join('\n')}\n\n`

@@ -1,25 +1,23 @@
 /**
- * An entry as it is kept: defaults filled in, computed fields computed, a hash of its content.
+ * Prepares a config entry for storage: fills in defaults, computed fields and the content hash.
  */
 import { createHash } from 'node:crypto'
 import { type ConfigEntry, encodeConfigEntry } from '#codec'
 import { entryKind } from './kinds.ts'
 
-/** Fills in what a write may leave out. Pure; unchanged entries come back as they are. */
+/** Fills in defaults for omitted fields. Does not modify its argument. */
 export function normalizeEntry(entry: ConfigEntry): ConfigEntry {
   return entryKind(entry.Kind).normalize?.(entry) ?? entry
 }
 
-/**
- * A hash of what an entry says, for replication: equal hashes are not copied again. Never 0, which means "unknown".
- */
+/** Returns the content hash. Replication skips entries whose hashes are equal. Never 0, which means "unknown". */
 export function entryHash(entry: ConfigEntry): bigint {
   const said = { ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 }
   const hash = createHash('sha256').update(entry.Kind).update(encodeConfigEntry(said)).digest().readBigUInt64BE(0)
   return hash === 0n ? 1n : hash
 }
 
-/** The entry as a write stores it: normalised, with its hash. Indexes are the store's. */
+/** Returns the entry to store: normalized, with its hash. The store assigns the indexes. */
 export function storedEntry(entry: ConfigEntry): ConfigEntry {
   const normalized = normalizeEntry(entry)
   return { ...normalized, Hash: entryHash(normalized) }

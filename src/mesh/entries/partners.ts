@@ -1,5 +1,5 @@
 /**
- * What is shared with other clusters: exported-services, sameness-group.
+ * Config entry kinds for cluster peering: exported-services and sameness-group.
  */
 import type { ExportedServices, SamenessGroup } from '#codec'
 import type { EntryKind } from './kind.ts'
@@ -13,7 +13,7 @@ function* exportedServicesProblems(entry: ExportedServices): Generator<string> {
 }
 
 export const exportedServices: EntryKind<ExportedServices> = {
-  about: 'Services that partners of this datacenter may call.',
+  about: 'The services that cluster peers of this datacenter may call.',
   example: { Name: 'default', Services: [{ Name: 'web', Consumers: [{ Peer: 'partner' }] }] },
   read: 'mesh',
   write: 'mesh',
@@ -22,7 +22,7 @@ export const exportedServices: EntryKind<ExportedServices> = {
 }
 
 export const samenessGroup: EntryKind<SamenessGroup> = {
-  about: 'Clusters that have the same services; only Consul Enterprise has them.',
+  about: 'A group of clusters that run the same services. Consul Enterprise only.',
   read: 'mesh',
   write: 'mesh',
   problems: () => ['sameness-groups are an enterprise-only feature'],

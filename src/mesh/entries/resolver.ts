@@ -1,5 +1,5 @@
 /**
- * service-resolver: subsets, redirect, failover, load balancing.
+ * The service-resolver config entry: subsets, redirects, failover and load balancing.
  */
 import { formatDuration, HanseError } from '#base'
 import { checkFilterSyntax, type LoadBalancer, type ResolverFailover, type ServiceResolver } from '#codec'
@@ -23,7 +23,7 @@ function* resolverProblems(entry: ServiceResolver): Generator<string> {
     if (key !== '*' && !isSubset(key)) yield `Bad Failover[${quoted(key)}]: not a valid subset subset`
     yield* failoverProblems(`Bad Failover[${quoted(key)}]`, failover[key]!, isSubset)
   }
-  // RequestTimeout has no such check: a negative one turns the timeout off.
+  // RequestTimeout has no such check: a negative value disables the timeout.
   if (entry.ConnectTimeout < 0) yield `Bad ConnectTimeout '${formatDuration(entry.ConnectTimeout)}', must be >= 0`
   if (entry.PrioritizeByLocality !== null) yield 'Setting PrioritizeByLocality requires Consul Enterprise'
   if (entry.LoadBalancer !== null) yield* balancerProblems(entry.LoadBalancer)
@@ -149,7 +149,7 @@ function* balancerProblems(balancer: LoadBalancer): Generator<string> {
 const quoted = (text: string) => JSON.stringify(text)
 
 export const serviceResolver: EntryKind<ServiceResolver> = {
-  about: 'Where the instances of a service are: versions by name, and another datacenter when none is healthy.',
+  about: 'How a service resolves to instances: named subsets, redirects, and failover to other datacenters.',
   example: {
     Name: 'web',
     DefaultSubset: 'v1',

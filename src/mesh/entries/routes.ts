@@ -1,10 +1,10 @@
 /**
- * service-router and service-splitter: which requests of a service go where.
+ * The service-router and service-splitter config entries: L7 routing and traffic splitting.
  */
 import type { RouteDestination, RouteHttpMatch, ServiceRouter, ServiceSplit, ServiceSplitter } from '#codec'
 import type { EntryKind } from './kind.ts'
 
-/** What Envoy can retry on. */
+/** Envoy's retry conditions. */
 const RETRY_CONDITIONS: ReadonlySet<string> = new Set([
   '5xx',
   'gateway-error',
@@ -60,7 +60,7 @@ function* matchProblems(route: string, http: RouteHttpMatch): Generator<string> 
   for (const twice of repeated(Methods ?? [])) yield `${route} Methods contains ${JSON.stringify(twice)} more than once`
 }
 
-/** Items that occur again. */
+/** Returns the duplicate items. */
 export function repeated(items: readonly string[]): string[] {
   return items.filter((item, index) => items.indexOf(item) < index)
 }
@@ -81,7 +81,7 @@ function* destinationProblems(
   }
 }
 
-/** Namespaces and partitions other than `default` do not exist here, so nothing is sent to them by mistake. */
+/** Only the `default` namespace and partition exist. Others are rejected so that traffic is not misrouted. */
 function* onlyDefault(
   at: string,
   { Namespace, Partition }: { Namespace: string; Partition: string },
@@ -90,7 +90,7 @@ function* onlyDefault(
   if (Partition !== '' && Partition !== 'default') yield `${at}: Setting Partition requires Consul Enterprise`
 }
 
-/** A hundredth of a percent is the smallest share. */
+/** The smallest weight is a hundredth of a percent. */
 const SHARES_PER_PERCENT = 100
 
 function* splitterProblems(entry: ServiceSplitter): Generator<string> {
@@ -124,7 +124,7 @@ function destinationText({ Service, ServiceSubset, Namespace, Partition }: Servi
 }
 
 export const serviceRouter: EntryKind<ServiceRouter> = {
-  about: 'Which requests of an HTTP service go elsewhere, by path, method or header. The first route that fits counts.',
+  about: 'Routes the requests of an HTTP service by path, method or header. The first matching route wins.',
   example: {
     Name: 'web',
     Routes: [{ Match: { HTTP: { PathPrefix: '/admin' } }, Destination: { Service: 'admin', RequestTimeout: '15s' } }],
@@ -146,7 +146,8 @@ export const serviceRouter: EntryKind<ServiceRouter> = {
 }
 
 export const serviceSplitter: EntryKind<ServiceSplitter> = {
-  about: 'Shares of the requests of an HTTP service, for a new version that gets a few of them. They add up to 100.',
+  about:
+    'Splits the requests of an HTTP service by weight, for example for a canary release. The weights must add up to 100.',
   example: {
     Name: 'web',
     Splits: [

@@ -1,18 +1,18 @@
 /**
- * Whether an entry makes sense by itself. What it means together with others: check-write.ts.
+ * Validates a config entry in isolation. check-write.ts validates it against other entries.
  */
 import { type ConfigEntry, configEntryName } from '#codec'
 import { meshError } from '../errors.ts'
 import { entryKind } from './kinds.ts'
 
 export const MAX_NAME_CHARACTERS = 512
-/** Most items in one list of an entry: routes, splits, sources. */
+/** Maximum length of a list in an entry, such as routes, splits or sources. */
 export const MAX_LIST_ITEMS = 4096
 
 /**
- * Checks a normalised entry.
+ * Validates a normalized entry.
  *
- * @throws HanseError ENTRY_INVALID with the recorded text
+ * @throws HanseError ENTRY_INVALID with the message that was recorded from Consul
  */
 export function validateEntry(entry: ConfigEntry): void {
   for (const problem of problemsOf(entry)) {

@@ -1,6 +1,6 @@
 /**
- * An extension of Envoy as somebody configured it → its typed arguments, or all that is wrong with them. Those who write one are
- * told the same as those who look why it has no effect.
+ * Parses and validates the arguments of an Envoy extension. Config entry writes and the xDS server share it, so both
+ * report the same problems.
  */
 import {
   type EnvoyExtension,
@@ -28,24 +28,27 @@ const ARGUMENTS = {
 type Kinds = typeof ARGUMENTS
 type ArgumentsOf<K extends keyof Kinds> = ReturnType<Kinds[K]['of']>
 
-/** An extension whose arguments make sense, told apart by `name`. */
+/** An extension with valid arguments, discriminated by `name`. */
 export type ReadExtension = {
   readonly [K in keyof Kinds]: { readonly name: K; readonly arguments: ArgumentsOf<K> }
 }[keyof Kinds]
 
-/** The proxies that an extension is for, where it says nothing else. */
+/** The proxy kind that an extension applies to by default. */
 const PROXY_TYPE_DEFAULT = 'connect-proxy'
 
-/** Whether an extension is for proxies of a kind: what is said for all reaches those of other kinds, too. */
+/**
+ * Whether an extension applies to this kind of proxy. Needed because extensions in proxy-defaults reach proxies of
+ * every kind.
+ */
 export const isForProxies = (
   { Arguments }: { readonly Arguments: Readonly<Record<string, unknown>> | null },
   kind: string,
 ): boolean => (Arguments?.['ProxyType'] || PROXY_TYPE_DEFAULT) === kind
 
-/** The names that extensions can have. */
+/** The names of the built-in extensions. */
 export const EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
 
-/** Reads an extension. @returns the problems where there are some */
+/** Parses an extension. Returns it with typed arguments, or all of its problems. */
 export function readExtension({
   Name,
   Arguments,
@@ -55,17 +58,18 @@ export function readExtension({
   if (!EXTENSION_NAMES.has(Name)) return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
   const found: ReadProblems = { unknown: [], errors: [] }
   const options = { unknownKeys: 'refuse' as const, problems: found }
-  // The struct is found by the name that stands beside it.
+  // The cast is safe: `Name` selects the matching schema.
   const struct = ARGUMENTS[Name as keyof Kinds] as Struct<unknown>
   const extension = { name: Name, arguments: struct.fromJson(Arguments ?? {}, '', options) } as ReadExtension
-  const unknown = found.unknown.map((key) => `there is no argument ${JSON.stringify(key)}`)
+  const unknown = found.unknown.map((key) => `unknown argument ${JSON.stringify(key)}`)
   const problems = [...found.errors, ...unknown, ...problemsOf(extension)]
   return problems.length === 0 ? { extension } : { problems }
 }
 
 function* problemsOf(extension: ReadExtension): Generator<string> {
   const { ProxyType } = extension.arguments
-  if (ProxyType !== '' && !PROXY_TYPES.has(ProxyType)) yield `ProxyType: ${quoted(ProxyType)} is none of proxies`
+  if (ProxyType !== '' && !PROXY_TYPES.has(ProxyType))
+    yield `ProxyType: ${quoted(ProxyType)} is not a supported proxy type`
   switch (extension.name) {
     case 'builtin/lua':
       yield* listenerProblems(extension.arguments.ListenerType || extension.arguments.Listener, true)
@@ -78,15 +82,17 @@ function* problemsOf(extension: ReadExtension): Generator<string> {
       if ((GrpcService === null) === (HttpService === null)) yield 'Config needs one of GrpcService and HttpService'
       const target = GrpcService?.Target ?? HttpService?.Target
       if (target) yield* targetProblems(target)
-      if (StatusOnError !== 0 && (StatusOnError < 100 || StatusOnError > 599)) yield 'Config.StatusOnError is no status'
+      if (StatusOnError !== 0 && (StatusOnError < 100 || StatusOnError > 599))
+        yield 'Config.StatusOnError is not a valid HTTP status code'
       return
     }
     case 'builtin/http/localratelimit': {
       const { MaxTokens, TokensPerFill, FillInterval, FilterEnabled, FilterEnforced } = extension.arguments
       if (!MaxTokens) yield 'MaxTokens is missing'
-      if (!FillInterval) yield 'FillInterval is missing: seconds'
+      if (!FillInterval) yield 'FillInterval (in seconds) is missing'
       if (TokensPerFill === 0) yield 'TokensPerFill must be 1 or more'
-      if ([FilterEnabled, FilterEnforced].some((percent) => (percent ?? 0) > 100)) yield 'percentages end at 100'
+      if ([FilterEnabled, FilterEnforced].some((percent) => (percent ?? 0) > 100))
+        yield 'FilterEnabled and FilterEnforced must be 100 or less'
       return
     }
     case 'builtin/wasm': {
@@ -97,14 +103,14 @@ function* problemsOf(extension: ReadExtension): Generator<string> {
       if ((Local === null) === (Remote === null)) yield 'PluginConfig.VmConfig.Code needs one of Local and Remote'
       if (Local?.Filename === '') yield 'PluginConfig.VmConfig.Code.Local.Filename is missing'
       if (Remote?.SHA256 === '') yield 'PluginConfig.VmConfig.Code.Remote.SHA256 is missing'
-      // A module has an address, also where an upstream is asked for it.
+      // The URI is required even if the module is fetched from an upstream.
       if (Remote?.HttpURI.URI === '') yield 'PluginConfig.VmConfig.Code.Remote.HttpURI.URI is missing'
       else if (Remote && !Remote.HttpURI.Service?.Name) yield* targetProblems(Remote.HttpURI)
       return
     }
     case 'builtin/aws/lambda': {
       const { ARN, InvocationMode } = extension.arguments
-      if (!LAMBDA_ARN.test(ARN)) yield `ARN: ${quoted(ARN)} names no function`
+      if (!LAMBDA_ARN.test(ARN)) yield `ARN: ${quoted(ARN)} is not the ARN of a Lambda function`
       if (!['', 'synchronous', 'asynchronous'].includes(InvocationMode.toLowerCase())) {
         yield `InvocationMode: ${quoted(InvocationMode)} is neither synchronous nor asynchronous`
       }
@@ -122,16 +128,16 @@ function* problemsOf(extension: ReadExtension): Generator<string> {
       for (const [index, patch] of (extension.arguments.Patches ?? []).entries()) {
         const { ResourceType, TrafficDirection } = patch.ResourceFilter
         const at = `Patches[${index}]`
-        if (!RESOURCE_TYPES.has(ResourceType)) yield `${at}: ResourceType ${quoted(ResourceType)} is not known`
+        if (!RESOURCE_TYPES.has(ResourceType)) yield `${at}: unknown ResourceType ${quoted(ResourceType)}`
         if (!DIRECTIONS.has(TrafficDirection)) yield `${at}: TrafficDirection is neither inbound nor outbound`
         if (!['add', 'remove'].includes(patch.Op)) yield `${at}: Op is neither add nor remove`
-        if (!/^\/[^/]/.test(patch.Path)) yield `${at}: Path has to begin with a slash and a name`
+        if (!/^\/[^/]/.test(patch.Path)) yield `${at}: Path must start with a slash followed by a field name`
         if (patch.Op === 'add' && patch.Value === null) yield `${at}: Value is missing`
       }
   }
 }
 
-/** Function, and the region that it is in. */
+/** Matches a Lambda function ARN and captures its region. */
 export const LAMBDA_ARN = /^arn:aws[\w-]*:lambda:([a-z0-9-]+):\d+:function:.+$/
 const PROXY_TYPES: ReadonlySet<string> = new Set(['connect-proxy', 'api-gateway', 'terminating-gateway'])
 const RESOURCE_TYPES: ReadonlySet<string> = new Set(['cluster', 'cluster-load-assignment', 'listener', 'route'])
@@ -148,7 +154,7 @@ function* listenerProblems(type: string, isRequired: boolean): Generator<string>
 }
 
 function* locationProblems({ Location, FilterName }: ExtAuthzArguments['InsertOptions']): Generator<string> {
-  if (!LOCATIONS.has(Location)) yield `InsertOptions.Location: ${quoted(Location)} is not known`
+  if (!LOCATIONS.has(Location)) yield `InsertOptions.Location: unknown location ${quoted(Location)}`
   if (Location.endsWith('Match') && FilterName === '') yield 'InsertOptions.FilterName is missing'
 }
 
@@ -157,5 +163,5 @@ function* targetProblems({ Service, URI }: ExtensionTarget): Generator<string> {
   if (URI !== '' && !LOCAL_URI.test(URI)) yield `Target.URI: ${quoted(URI)} is not localhost:port or 127.0.0.1:port`
 }
 
-/** What is not on the proxy's own machine is an upstream, so that it is called by mutual TLS. */
+/** A URI must be local. A target on another host must be an upstream, so that it is reached over mTLS. */
 const LOCAL_URI = /^(https?:\/\/)?(localhost|127\.0\.0\.1|\[::1\]):\d+(\/.*)?$/

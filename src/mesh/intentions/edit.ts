@@ -1,26 +1,27 @@
 /**
- * Changes of one intention: an entry before → the entry after, to be written like any other.
+ * Edits a single intention: takes the current service-intentions entry and returns the new entry, which is then written
+ * like any other.
  *
- * Consul's API has two ways. The new one names source and destination; the old one gives every intention an ID and refuses
- * to touch entries that were written the new way.
+ * Consul has two intention APIs. The current one identifies an intention by source and destination. The legacy one
+ * assigns IDs, and cannot edit entries that were written through the current API.
  */
 import { type Intention, ServiceIntentions, SourceIntention } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { type IntentionSource, isAbout } from './view.ts'
 
-/** What a caller may say about one intention. */
+/** A client's change to one intention. */
 export interface IntentionEdit {
   readonly source: string
   readonly destination: string
-  /** What the request's body sets: SourceDatacenter, Action or Permissions, Description, SourceType. */
+  /** The fields from the request body: SourceDatacenter, Action or Permissions, Description, SourceType. */
   readonly intention: Intention
 }
 
 /**
- * Sets the intention of a source and a destination.
+ * Creates or replaces the intention for a source and destination.
  *
- * @throws HanseError INTENTION_INVALID when it has Meta, which belongs to the entry
+ * @throws HanseError INTENTION_INVALID if it has Meta, which belongs to the entry
  */
 export function upsertIntention(
   entries: EntrySource,
@@ -29,13 +30,13 @@ export function upsertIntention(
   if (intention.Meta !== null && Object.keys(intention.Meta).length > 0) fail('Meta must not be specified')
   const value = SourceIntention.of({ ...said(intention), Name: source })
   const callers = { name: source, datacenter: intention.SourceDatacenter }
-  // Beside an allow for one spelling a deny for another would do nothing.
+  // Match case-insensitively: otherwise a new deny would have no effect next to an allow that differs only in case.
   return withSource(entries.get('service-intentions', destination), destination, value, (each) =>
     isAbout({ ...each, Peer: '' }, callers),
   )
 }
 
-/** What the intention says about its source. */
+/** Converts an intention to the fields of a source in the entry. */
 function said(intention: Intention): Partial<SourceIntention> {
   return {
     Name: intention.SourceName,
@@ -48,7 +49,7 @@ function said(intention: Intention): Partial<SourceIntention> {
   }
 }
 
-/** Replaces the source that `same` finds, or adds one at the end. */
+/** Replaces the source that matches `same`, or appends the new source. */
 function withSource(
   entry: ServiceIntentions | undefined,
   destination: string,
@@ -61,7 +62,7 @@ function withSource(
   return entry === undefined ? ServiceIntentions.of({ Name: destination, Sources }) : { ...entry, Sources }
 }
 
-/** What is left of an entry without one source: undefined when there was none, null when nothing is left. */
+/** Removes a source from an entry. Returns undefined if the source does not exist, and null if no source remains. */
 function withoutSource(
   entry: ServiceIntentions | undefined,
   same: (source: SourceIntention) => boolean,
@@ -73,9 +74,9 @@ function withoutSource(
 }
 
 /**
- * Removes the intention of a source and a destination.
+ * Removes the intention for a source and destination.
  *
- * @returns the entry without it; null when the entry has to go; undefined when there is no such intention
+ * @returns the updated entry; null if the entry must be deleted; undefined if there is no such intention
  */
 export function removeIntention(
   entries: EntrySource,
@@ -85,7 +86,7 @@ export function removeIntention(
   return withoutSource(entries.get('service-intentions', destination), (each) => isAbout(each, source))
 }
 
-/** Whether all of an entry was written the old way. */
+/** Whether all of the entry's sources were written through the legacy API. */
 function isLegacy(entry: ServiceIntentions): boolean {
   return (entry.Sources ?? []).every((source) => source !== null && source.LegacyID !== '')
 }
@@ -100,7 +101,7 @@ function legacyEntry(entries: EntrySource, destination: string): ServiceIntentio
   return entry
 }
 
-/** The ID and the time for an intention that is written the old way. */
+/** The ID and timestamp for an intention written through the legacy API. */
 export interface LegacyIssue {
   readonly id: string
   /** The current time as RFC 3339 text. */
@@ -108,9 +109,9 @@ export interface LegacyIssue {
 }
 
 /**
- * Adds an intention the old way. That it does not exist yet is checked when the entry is.
+ * Adds an intention through the legacy API. Duplicates are detected when the entry is validated.
  *
- * @throws HanseError INTENTION_INVALID when the entry was written the new way
+ * @throws HanseError INTENTION_INVALID if the entry was written through the current API
  */
 export function createLegacyIntention(
   entries: EntrySource,
@@ -137,9 +138,9 @@ function legacySource(intention: Intention, { id, now }: LegacyIssue, created: s
 }
 
 /**
- * Changes the intention with an ID.
+ * Updates a legacy intention by ID.
  *
- * @throws HanseError INTENTION_NOT_FOUND; INTENTION_INVALID when it would get another destination
+ * @throws HanseError INTENTION_NOT_FOUND; INTENTION_INVALID if the destination would change
  */
 export function updateLegacyIntention(
   entries: EntrySource,
@@ -156,7 +157,10 @@ export function updateLegacyIntention(
   return withSource(legacyEntry(entries, entry.Name), entry.Name, value, ({ LegacyID }) => LegacyID === issue.id)
 }
 
-/** Removes the intention with an ID: what is left of its entry, null for nothing, undefined when there is none. */
+/**
+ * Removes a legacy intention by ID. Returns the updated entry (null if it must be deleted), or undefined if the ID is
+ * unknown.
+ */
 export function removeLegacyIntention(
   entries: EntrySource,
   id: string,

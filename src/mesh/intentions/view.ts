@@ -1,12 +1,12 @@
 /**
- * Intentions one by one, as a view of service-intentions entries, and which of them apply to whom.
+ * Presents service-intentions entries as individual intentions, and matches them against sources and destinations.
  */
 import { createHash } from 'node:crypto'
 import { foldCase } from '#base'
 import { Intention, type ServiceIntentions, type SourceIntention } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 
-/** The intentions of one destination, in the order of its entry. */
+/** Returns a destination's intentions in the order of its entry. */
 export function intentionsOf(entry: ServiceIntentions): Intention[] {
   return (entry.Sources ?? []).flatMap((source) => (source === null ? [] : [intentionOf(entry, source)]))
 }
@@ -34,7 +34,7 @@ function intentionOf(entry: ServiceIntentions, source: SourceIntention): Intenti
     Action: source.Action,
     Permissions: source.Permissions,
     JWT: entry.JWT,
-    // It says whether a custom resource makes the entry, which is then changed there.
+    // The entry's Meta shows whether a custom resource manages the entry, in which case it must be edited there.
     Meta: entry.Meta,
     Precedence: source.Precedence,
     CreateIndex: entry.CreateIndex,
@@ -44,14 +44,14 @@ function intentionOf(entry: ServiceIntentions, source: SourceIntention): Intenti
   return source.LegacyID === '' ? intention : { ...intention, Hash: legacyHash(intention) }
 }
 
-/** 32 bytes over what an intention says; only intentions with an ID show one. */
+/** A 32-byte content hash. Only legacy intentions (those with an ID) have one. */
 function legacyHash(intention: Intention): Buffer {
   const { ID, Description, SourceName, DestinationName, SourceType, Action, Meta, Precedence } = intention
   const said = JSON.stringify([ID, Description, SourceName, DestinationName, SourceType, Action, Meta, Precedence])
   return createHash('sha256').update(said).update(intention.SourceDatacenter).digest()
 }
 
-/** Sorts intentions: the most particular first, one about callers of a datacenter before that about those of all, then by name. */
+/** Sort order for intentions: highest precedence first, then those limited to a source datacenter, then by name. */
 export function byPrecedence(a: Intention, b: Intention): number {
   return (
     b.Precedence - a.Precedence ||
@@ -65,18 +65,18 @@ export function byPrecedence(a: Intention, b: Intention): number {
 
 const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0)
 
-/** All intentions, the most particular first. */
+/** Returns all intentions in precedence order. */
 export function listIntentions(source: EntrySource): Intention[] {
   return source.all('service-intentions').flatMap(intentionsOf).sort(byPrecedence)
 }
 
-/** Asks for the intentions of a service as their source or as their destination. */
+/** Selects intentions by their source or destination service. */
 export interface IntentionMatch {
   readonly by: 'source' | 'destination'
   readonly name: string
 }
 
-/** The intentions that apply to a service as a source, or as a destination. */
+/** Returns the intentions that apply to a service as the source or as the destination. */
 export function matchIntentions(source: EntrySource, { by, name }: IntentionMatch): Intention[] {
   const entries =
     by === 'source'
@@ -86,30 +86,30 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
   return entries.flatMap(intentionsOf).filter(matches).sort(byPrecedence)
 }
 
-/** Names that differ in case only are one service to the catalog, and a deny holds for all of them. */
+/** Service names are case-insensitive in the catalog, so a deny must apply to every spelling. */
 function isOfSource({ SourceName, SourcePeer }: Intention, source: string): boolean {
   return SourcePeer === '' && (SourceName === '*' || foldCase(SourceName) === foldCase(source))
 }
 
-/** A service that calls, in one datacenter, or in all of them where that is empty. */
+/** A source service in one datacenter, or in all datacenters if `datacenter` is empty. */
 export interface IntentionSource {
   readonly name: string
   readonly datacenter: string
 }
 
-/** Whether a part of an entry is about exactly these callers. Names that differ in case only are one service. */
+/** Whether a source in an entry names exactly this service and datacenter. Names are case-insensitive. */
 export function isAbout({ Name, Datacenter, Peer }: SourceIntention, { name, datacenter }: IntentionSource): boolean {
   return foldCase(Name) === foldCase(name) && Datacenter === datacenter.toLowerCase() && Peer === ''
 }
 
-/** The intention of exactly this source and destination. */
+/** Returns the intention with exactly this source and destination. */
 export function exactIntention(source: EntrySource, from: IntentionSource, to: string): Intention | undefined {
   const entry = source.get('service-intentions', to)
   const found = entry?.Sources?.find((one) => one && isAbout(one, from))
   return entry && found ? intentionOf(entry, found) : undefined
 }
 
-/** The intention with an ID, which only the old API gives. */
+/** Finds an intention by ID. Only the legacy API assigns IDs. */
 export function intentionById(source: EntrySource, id: string): Intention | undefined {
   for (const entry of source.all('service-intentions')) {
     const found = entry.Sources?.find((one) => one?.LegacyID === id)
@@ -118,7 +118,7 @@ export function intentionById(source: EntrySource, id: string): Intention | unde
   return undefined
 }
 
-/** The parts of a rule by which the one that decides is found. */
+/** The fields of a rule that determine which rule wins. */
 export interface Decisive {
   readonly Precedence: number
   readonly SourceDatacenter: string
@@ -126,8 +126,9 @@ export interface Decisive {
 }
 
 /**
- * The rule that decides, of those that fit a caller, sorted by precedence: of the most particular ones, that which allows
- * least. An entry of an earlier release may have the caller in two spellings with different rights.
+ * Picks the winning rule from those that match a caller, which must be sorted by precedence. Among rules of equal
+ * precedence the most restrictive wins, because an entry from an earlier release may list the caller in two spellings
+ * with different actions.
  */
 export function decisive<T extends Decisive>(fitting: readonly T[]): T | undefined {
   const [first] = fitting
@@ -135,31 +136,31 @@ export function decisive<T extends Decisive>(fitting: readonly T[]): T | undefin
     ({ Precedence, SourceDatacenter }) =>
       Precedence === first?.Precedence && SourceDatacenter === first.SourceDatacenter,
   )
-  // Where single requests are allowed, or denied, there is no action for all.
+  // A rule with L7 permissions has an empty action.
   return equals.find(({ Action }) => Action === 'deny') ?? equals.find(({ Action }) => Action === '') ?? first
 }
 
 /** Whether a connection is allowed, and why. */
 export interface Decision {
   readonly allowed: boolean
-  /** The intention that decided; it is undefined where the default did. */
+  /** The matching intention; undefined if the default policy applied. */
   readonly intention: Intention | undefined
 }
 
-/** Asks whether a service may open connections. */
+/** A query whether a source service may open connections. */
 export interface CallerQuestion {
   readonly source: string
-  /** The datacenter that it calls from. */
+  /** The source's datacenter. */
   readonly datacenter: string
   readonly defaultAllow: boolean
-  /** What an intention about requests counts as. */
+  /** The result to report for an intention with L7 permissions. */
   readonly allowsRequests?: boolean
 }
 
 /**
- * Whether a source may open connections to a destination.
+ * Decides whether a source may open connections to a destination.
  *
- * An intention about requests allows no connection as such: only who reads the requests can tell.
+ * By default, an intention with L7 permissions counts as a deny, because it can only be evaluated per request.
  */
 export function decide(
   intentions: readonly Intention[],
@@ -181,7 +182,10 @@ export function checkIntention(
   return decide(matchIntentions(entries, { by: 'destination', name: question.destination }), question)
 }
 
-/** Tells of any destination whether `source` may connect to it: for questions about many, which read all intentions once. */
+/**
+ * Returns a predicate for whether `source` may connect to a destination. Reads all intentions once, for queries about
+ * many destinations.
+ */
 export function callableBy(entries: EntrySource, question: CallerQuestion): (destination: string) => boolean {
   const ofSource = (entry: ServiceIntentions) =>
     (entry.Sources ?? []).flatMap((one) =>

@@ -1,7 +1,7 @@
 /**
- * The rules of HTTP routes for one host → a discovery chain, so that data planes know one form of routes only.
+ * Compiles the http-route rules for one host into a discovery chain, so that data planes need only one form of routing.
  *
- * A route honours the splitter and the resolver of a service, not its router: it is in the place of that one.
+ * A route uses the service's splitter and resolver, and replaces its router.
  */
 import {
   CompiledDiscoveryChain,
@@ -19,12 +19,16 @@ import {
 import { withHeadersOf } from '../chains/routes.ts'
 import type { RulesetUpstream } from './ruleset.ts'
 
-/** One rule of a route: some requests, and where they go. */
+/** One rule of an http-route: request matches and their backend services. */
 export type HostRule = NonNullable<HttpRoute['Rules']>[number]
 type Match = NonNullable<HostRule['Matches']>[number]
 type Filters = Pick<HostRule, 'Filters' | 'ResponseFilters'>
 
-/** The upstream that a host is. @param services - those that its rules name, by `ID` */
+/**
+ * Builds the synthetic upstream for a host.
+ *
+ * @param services - the upstreams that the rules reference, identified by `ID`
+ */
 export function hostUpstream(
   id: string,
   rules: readonly HostRule[],
@@ -62,13 +66,16 @@ export function hostUpstream(
   }
 }
 
-/** Where a service's requests go when its router is left out. */
+/** Returns the first node of a service's chain after its router. */
 function entryNode({ Chain }: RulesetUpstream): string {
   const start = Chain.Nodes?.[Chain.StartNode]
   return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
 }
 
-/** The node of a rule: that of its service, or one that shares requests among several. `own`: what is said of the only service. */
+/**
+ * Returns the next node for a rule: its service's node, or a splitter if it has several services. `own` holds the
+ * filters of a rule's only service.
+ */
 function nextNode(
   key: string,
   rule: HostRule,
@@ -101,7 +108,8 @@ function nextNode(
       : [{ Definition, Weight: shares[index]! * PERCENT, NextNode: node }]
     const { RetryFilter, TimeoutFilter, URLRewrite } = said.Filters
     if (!RetryFilter && !TimeoutFilter && !URLRewrite) return own
-    // A split carries header changes only. The other filters of its service go into a router with one route behind it.
+    // A split can only carry header modifiers. The service's other filters go into a single-route router after the
+    // split.
     return own.map((split, position) => {
       const NextNode = `router:${key}:${index}:${position}`
       const Routes = [routeOf(undefined, destinationOf([rule, said]), split.NextNode)]
@@ -118,7 +126,7 @@ function nextNode(
 const TOTAL = 10_000
 const PERCENT = 100
 
-/** Weights as parts of 10,000, which they add up to exactly. Where nobody gives one, all are equal. */
+/** Scales weights so that they add up to exactly 10,000. If all are zero, they become equal. */
 function sharesOf(weights: readonly number[]): readonly number[] {
   const sum = weights.reduce((a, b) => a + b, 0)
   const given = sum > 0 ? weights : weights.map(() => 1)
@@ -161,7 +169,7 @@ function routeOf(match: Match | undefined, Destination: RouteDestination, NextNo
   return DiscoveryRoute.of({ Definition: ServiceRoute.of({ Match: RouteMatch.of({ HTTP }), Destination }), NextNode })
 }
 
-/** What is done with requests on the way; what is said of a single service comes over what the rule says. */
+/** Merges filters into a route destination. A service's filters override the rule's. */
 function destinationOf(said: readonly Filters[]): RouteDestination {
   const last = <T>(read: (filters: Filters['Filters']) => T | null) =>
     said.map(({ Filters: filters }) => read(filters)).findLast((value) => value !== null) ?? null
@@ -194,8 +202,8 @@ const together = (all: readonly HeaderModifiers[]): HeaderModifiers | null =>
 const KINDS = ['exact', 'regex', 'prefix']
 
 /**
- * The order in which conditions are tried, the most particular first: by kind of path, its length, a method, the numbers of headers
- * and of query parameters. Rules that are alike stay in their order.
+ * Sort key for matches, most specific first: path match type, path length, method, number of headers, number of query
+ * parameters. Equal matches keep their order.
  */
 function rankOf(match: Match | undefined): readonly number[] {
   if (!match) return [KINDS.length - 1, -1, 0, 0, 0]

@@ -1,8 +1,9 @@
 /**
- * The entry `api-gateway` with the routes that are bound to it → the listeners of a gateway, and what is to be known of the services
- * behind them.
+ * Resolves an `api-gateway` entry and its bound routes into the gateway's listeners and the upstream queries for its
+ * backend services.
  *
- * Listeners of one port are one: a port is opened once. What the routes say of a host becomes a chain, as services have them.
+ * Listeners that share a port are merged, because a port can be bound only once. The routes of each host are compiled
+ * into a discovery chain.
  */
 import { crc32 } from 'node:zlib'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
@@ -16,7 +17,7 @@ import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
 
 type Listener = NonNullable<ApiGateway['Listeners']>[number]
 
-/** A listener with the routes and certificates that it really has. */
+/** A listener with the routes and certificates that are bound to it. */
 interface BoundListener {
   readonly listener: Listener
   readonly http: readonly HttpRoute[]
@@ -24,7 +25,7 @@ interface BoundListener {
   readonly certificates: readonly EntranceCertificate[]
 }
 
-/** What config entries say of an API gateway. */
+/** Reads an API gateway's listeners and their bindings from the config entries. */
 export function apiGatewayListeners(source: EntrySource, name: string): readonly BoundListener[] {
   const entry = source.get('api-gateway', name)
   if (!entry) return []
@@ -44,11 +45,11 @@ export function apiGatewayListeners(source: EntrySource, name: string): readonly
   })
 }
 
-/** Of two routes that fit a request alike, the older one is taken. */
+/** If two routes match a request equally well, the older route wins. */
 const byAge = (a: HttpRoute | TcpRoute, b: HttpRoute | TcpRoute) =>
   Number(a.CreateIndex) - Number(b.CreateIndex) || (a.Name < b.Name ? -1 : 1)
 
-/** What the plan of an API gateway is made from. */
+/** Inputs to an API gateway's plan. */
 export interface ApiGatewayInputs extends UpstreamContext {
   readonly node: Node
   readonly listeners: readonly BoundListener[]
@@ -69,7 +70,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): EntrancePlan {
       const same = together.filter((each) => each.listener.Protocol === Protocol)
       if (same.length < together.length) unsupported.push(`port ${Port} with several protocols`)
       const TLS = tlsOf(same)
-      // What is to be encrypted is not served without a certificate.
+      // A TLS listener without a certificate is not opened.
       if (TLS.Enabled && TLS.Certificates.length === 0) return []
       const common = { Address, Port, Protocol, TLS }
       if (Protocol === 'tcp') {
@@ -82,7 +83,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): EntrancePlan {
       const hosts = same.flatMap((each) => ownedHosts(proxy.Service, each, same))
       for (const { id, host, all, needsToken } of hosts) {
         if (needsToken)
-          unsupported.push(`requests for "${host}" at port ${Port}, which need a JSON Web Token, are refused`)
+          unsupported.push(`requests for "${host}" on port ${Port} require a JSON Web Token and are rejected`)
         else rules.set(id, all)
         for (const { Services } of all) for (const { Name } of Services ?? []) ask(Name, Name)
       }
@@ -108,7 +109,7 @@ const hostOf = (Name: string, Domains: readonly string[]): EntranceHost => ({
 })
 
 interface RoutedHost {
-  /** Names the host among all of the gateway, as Consul does. */
+  /** Identifies the host within the gateway, in Consul's format. */
   readonly id: string
   readonly host: string
   readonly all: readonly HostRule[]
@@ -118,8 +119,9 @@ interface RoutedHost {
 const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname || '*'
 
 /**
- * The hosts of a listener for which no listener of its port is more specific. A listener's hostname is its own even where it has no
- * route for it: those requests get a 404, not the routes that others have attached to a wildcard listener.
+ * Returns the listener's hosts, except those for which another listener on the port is more specific. A listener owns
+ * its hostname even if it has no route for it: those requests get a 404 instead of reaching routes that were attached
+ * to a wildcard listener.
  */
 function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
   const own = hostnameOf(bound)
@@ -140,7 +142,7 @@ function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly Boun
 const hostId = (gateway: string, { Name }: Listener, host: string): string =>
   `${gateway}-${Name}-${crc32(host).toString(16)}`
 
-/** The hosts at a listener, each with the rules of all routes that are for it. */
+/** Returns a listener's hosts, each with the rules of all routes for that host. */
 function hostsOf(gateway: string, { listener, http }: BoundListener): readonly RoutedHost[] {
   const own = listener.Hostname || '*'
   const routed = http.flatMap((route) => {
@@ -153,14 +155,14 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
     const all = routes.flatMap(({ rules }) => rules)
     const short = hostId(gateway, listener, host)
-    // It is easy to find a host with the checksum of another, which must not get that one's routes.
+    // CRC-32 collisions are easy to craft, and a colliding host must not get the other host's routes.
     const id = ids.has(short) ? `${short}~${host}` : short
     ids.add(id)
     return { id, host, all, needsToken: needsToken || all.some(({ Filters }) => Filters.JWT) }
   })
 }
 
-/** Listeners of one port show all of their certificates: which one is for a caller, the name tells that it asks for. */
+/** Listeners that share a port serve all of their certificates; the client's SNI selects one. */
 function tlsOf(together: readonly BoundListener[]): EntranceTls {
   const all = together.map(({ listener }) => listener.TLS)
   return {

@@ -1,5 +1,6 @@
 /**
- * Linked services, their instances, intentions and certificates → the ruleset of one terminating gateway.
+ * Builds a terminating gateway's proxy config from its linked services and their instances, intentions and
+ * certificates.
  *
  * Source: docs/protocol/xds.md §4.
  */
@@ -30,7 +31,7 @@ import { numberOf } from './upstreams.ts'
 
 const NS_PER_MS = 1e6
 
-/** What one service behind a gateway is built from. */
+/** Inputs for one linked service. */
 export interface ExitServiceInputs {
   readonly datacenter: string
   readonly trustDomain: string
@@ -40,14 +41,14 @@ export interface ExitServiceInputs {
   readonly intentions: readonly Intention[]
   readonly jwtProviders: readonly JwtProvider[]
   readonly defaultAllow: boolean
-  /** The addresses that a config entry says the service has, where one does. */
+  /** The external addresses from the service's service-defaults, if any. */
   readonly destination: ServiceDefaults['Destination']
   readonly resolver: ServiceResolver | undefined
-  /** All instances under the name of no subset, and those of each subset. */
+  /** The instances of the service as a whole (empty subset name) and of each subset. */
   readonly instances: readonly { subset: string; onlyPassing: boolean; nodes: readonly CheckServiceNode[] }[]
 }
 
-/** Builds what a gateway knows of one service, frozen. */
+/** Builds the frozen config for one linked service. */
 export function buildExitService(inputs: ExitServiceInputs): ExitService {
   const { link, trustDomain, intentions, destination, resolver } = inputs
   return frozen({
@@ -62,7 +63,7 @@ export function buildExitService(inputs: ExitServiceInputs): ExitService {
     CertFile: link.CertFile,
     KeyFile: link.KeyFile,
     SNI: link.SNI,
-    // Callers know the addresses of a destination, and say which of its hosts they mean.
+    // Callers address a destination by its real host names, so their Host header must be preserved.
     RewritesHost: link.AutoHostRewrite && !destination,
     RequestTimeoutMs: Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS,
     ConnectTimeoutMs: Math.max(0, Math.ceil(Number(resolver?.ConnectTimeout ?? 0) / NS_PER_MS)),
@@ -87,7 +88,7 @@ const addresses = (
     Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
   }))
 
-/** Everything else that the ruleset of one terminating gateway is built from. */
+/** The remaining inputs to a terminating gateway's proxy config. */
 export interface ExitInputs {
   readonly datacenter: string
   readonly trustDomain: string
@@ -96,12 +97,12 @@ export interface ExitInputs {
   readonly defaults: ServiceConfigResponse
   readonly roots: readonly string[]
   readonly mesh: Mesh | undefined
-  /** What buildExitService() made. */
+  /** The results of buildExitService(). */
   readonly services: readonly ExitService[]
   readonly unsupported: readonly string[]
 }
 
-/** Builds the ruleset, frozen. */
+/** Builds a terminating gateway's frozen proxy config. */
 export function buildExitRuleset(inputs: ExitInputs): ExitRuleset {
   const { proxy, node, datacenter, trustDomain, services, roots, unsupported } = inputs
   const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
@@ -125,7 +126,7 @@ export function buildExitRuleset(inputs: ExitInputs): ExitRuleset {
   })
 }
 
-/** The services without the targets whose server name is another's or invalid. Unaffected services stay the same objects. */
+/** Drops targets whose SNI is invalid or belongs to another target. Unaffected services keep their object identity. */
 function withOwnTargets(services: readonly ExitService[]): readonly ExitService[] {
   const all = services.flatMap(({ Name, Targets }) => Targets.map((target) => ({ SNI: target.SNI, Name, target })))
   const kept = new Set(withDistinctServerNames(all, ({ Name }) => Name).map(({ target }) => target))

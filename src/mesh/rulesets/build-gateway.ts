@@ -1,8 +1,9 @@
 /**
- * Servers, sidecars, subsets and the gateways of other datacenters → the ruleset of one mesh gateway.
+ * Builds a mesh gateway's proxy config from the local servers, sidecars and subsets, and the gateways of other
+ * datacenters.
  *
- * Pure, as build-sidecar.ts is for sidecars. A gateway knows its own datacenter's servers and services one by one, and of
- * every other datacenter only the gateways; what is behind those is theirs to know.
+ * Pure, like build-sidecar.ts. A gateway knows the individual servers and services of its own datacenter, but only the
+ * gateways of other datacenters.
  *
  * Source: docs/protocol/federation.md §6, §7.
  */
@@ -17,7 +18,7 @@ import { gatewayBinds } from './gateway-binds.ts'
 import type { GatewayService, MeshGatewayRuleset } from './ruleset.ts'
 import { numberOf } from './upstreams.ts'
 
-/** What takes the calls to a service, or to a subset of it: sidecars and connect-native instances. */
+/** The mesh endpoints of a service or subset: sidecars and connect-native instances. */
 export interface InstancesOf {
   readonly datacenter: string
   readonly trustDomain: string
@@ -30,29 +31,29 @@ export interface InstancesOf {
   readonly instances: readonly CheckServiceNode[]
 }
 
-/** Everything that the ruleset of one mesh gateway is built from. */
+/** Inputs to a mesh gateway's proxy config. */
 export interface GatewayInputs {
   readonly datacenter: string
-  /** The DNS domain of servers' names. */
+  /** The DNS domain in the servers' names. */
   readonly domain: string
-  /** Empty while the datacenter has no mesh. */
+  /** Empty until the datacenter's CA is initialized. */
   readonly trustDomain: string
-  /** The gateway's registration, or what is known of it before there is one: its service. */
+  /** The gateway's registration. Before it is registered, only the service name is set. */
   readonly proxy: NodeService
   readonly node: Node
-  /** What everyone's and its own defaults say about its configuration. */
+  /** The merged proxy-defaults and service-defaults. */
   readonly defaults: Pick<ServiceConfigResponse, 'ProxyConfig' | 'AccessLogs'>
   readonly servers: readonly CheckServiceNode[]
-  /** What buildGatewayService() made; left out while the datacenter has no mesh. */
+  /** The results of buildGatewayService(). Ignored until the datacenter's CA is initialized. */
   readonly services: readonly GatewayService[]
-  /** The mesh gateways of every datacenter, its own among them, by the datacenter's name. */
+  /** The mesh gateways of every datacenter, including the local one, by datacenter name. */
   readonly gateways: Readonly<Record<string, readonly CheckServiceNode[] | null>>
 }
 
-/** Marks the gateways that also carry what servers say to each other. */
+/** Whether a gateway also carries server-to-server traffic (WAN federation). */
 const carriesServers = (service: NodeService | null) => service?.Meta?.['consul-wan-federation'] === '1'
 
-/** Builds the ruleset, frozen. */
+/** Builds a mesh gateway's frozen proxy config. */
 export function buildGatewayRuleset(inputs: GatewayInputs): MeshGatewayRuleset {
   const { datacenter, domain, trustDomain, proxy, node, servers, services, gateways } = inputs
   const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
@@ -90,7 +91,7 @@ export function buildGatewayRuleset(inputs: GatewayInputs): MeshGatewayRuleset {
   })
 }
 
-/** Builds what a gateway knows of one service or subset, frozen. */
+/** Builds a mesh gateway's frozen config for one service or subset. */
 export function buildGatewayService(of: InstancesOf): GatewayService {
   return frozen({
     SNI: of.port === '' ? serviceSni(of.trustDomain, of) : portSni(of.trustDomain, of.port, of),

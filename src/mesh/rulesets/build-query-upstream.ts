@@ -1,5 +1,6 @@
 /**
- * The instances that a prepared query has found → an upstream as those have that are services: with a chain that ends at once.
+ * Builds an upstream from the result of a prepared query. It has the same form as a service upstream, with a
+ * single-node discovery chain.
  */
 import {
   CompiledDiscoveryChain,
@@ -18,15 +19,15 @@ import { listenerOf, numberOf, textOf, type UpstreamContext } from './upstreams.
 const CONNECT_TIMEOUT_MS = 5_000
 const NS_PER_MS = 1e6
 
-/** The upstreams of a registration that are prepared queries. */
+/** Returns a registration's prepared query upstreams. */
 export const queriedUpstreams = ({ proxy }: UpstreamContext): readonly ReturnType<typeof Upstream.of>[] =>
   (proxy.Proxy.Upstreams ?? []).filter(({ DestinationType }) => DestinationType === 'prepared_query')
 
 /**
- * Builds one such upstream, frozen.
+ * Builds a frozen prepared query upstream.
  *
- * @param found - undefined while the query has no answer
- * @param Pending - whether an answer is still expected; a query that does not exist has none
+ * @param found - undefined while the query has no result
+ * @param Pending - whether a result is still expected; false for a query that does not exist
  */
 export function buildQueryUpstream(
   { datacenter: here, trustDomain }: UpstreamContext,
@@ -40,13 +41,15 @@ export function buildQueryUpstream(
   const Name = querySni(trustDomain, name, datacenter)
   const Protocol = textOf(config ?? {}, 'protocol') || 'tcp'
   const ConnectTimeoutMs = numberOf(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
-  // It may have found them somewhere else than it was asked.
+  // The query may have failed over to another datacenter.
   const where = found?.Datacenter || datacenter
-  // The query has judged them: it may have been told to ignore a check that fails. It also shuffles what it finds.
+  // The query has already filtered by health, and may be configured to ignore a failing check. Sort because it shuffles
+  // its results.
   const Endpoints = instanceEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
     .map((each) => ({ ...each, Healthy: true }))
     .sort((a, b) => (a.Address < b.Address ? -1 : a.Address > b.Address ? 1 : a.Port - b.Port))
-  // Endpoints may reach Envoy before the cluster with the real identity does, and an empty list would accept any.
+  // Endpoints may reach Envoy before the cluster with the real identity does, and an empty list would accept any
+  // identity.
   const service = found?.Service ?? (Pending ? ID : undefined)
   const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
   const target = { Name, TargetID: ID, Datacenter: where, SNI: Name, SpiffeIDs, Gateway: 'none' as const }
@@ -70,7 +73,7 @@ export function buildQueryUpstream(
       Config,
     },
     clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],
-    // A query is called at its listener only.
+    // A prepared query is reachable only through its listener, not by virtual IP.
     addresses: () => ({ shared: [], own: [] }),
   })
 }

@@ -1,7 +1,7 @@
 /**
- * Registration, defaults, upstreams, intentions and certificates → the ruleset of one sidecar.
+ * Builds a sidecar's proxy config from its registration, defaults, upstreams, intentions and certificates.
  *
- * Pure: whoever watches these things builds it again when one of them changes, and equal inputs give an equal ruleset.
+ * Pure: equal inputs produce an equal config. The watcher rebuilds it when an input changes.
  */
 import {
   type AccessLogs,
@@ -39,39 +39,39 @@ import type {
 import { calledInMesh, type TransparentInputs, transparentRules } from './transparent.ts'
 import { numberOf, textOf, type UpstreamContext } from './upstreams.ts'
 
-/** Everything that the ruleset of one sidecar is built from. */
+/** Inputs to a sidecar's proxy config. */
 export interface SidecarInputs extends UpstreamContext {
   readonly node: Node
-  /** What buildUpstream() made of each of upstreamQuestions(), in their order. */
+  /** The result of buildUpstream() for each of upstreamQuestions(), in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
   /** The intentions that have the service as their destination. */
   readonly intentions: readonly Intention[]
-  /** Those whose tokens the intentions ask for. */
+  /** The JWT providers that the intentions reference. */
   readonly jwtProviders?: readonly JwtProvider[]
-  /** What counts for the whole mesh. */
+  /** The `mesh` config entry. */
   readonly mesh?: Mesh | undefined
   readonly defaultAllow: boolean
   readonly leaf: RulesetLeaf
   readonly roots: readonly string[]
-  /** Those of the application, where its sidecar exposes them. */
+  /** The application's health checks, if the sidecar exposes them. */
   readonly checks?: readonly HealthCheck[]
-  /** What buildUpstream() made of collectorQuestion(). */
+  /** The result of buildUpstream() for collectorQuestion(). */
   readonly collector?: BuiltUpstream | undefined
-  /** Of a transparent sidecar. */
+  /** Set in transparent proxy mode. */
   readonly transparent?: TransparentInputs | undefined
 }
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
 /**
- * Builds the ruleset, frozen.
+ * Builds a sidecar's frozen proxy config.
  *
- * @throws HanseError RULESET_INCOMPLETE when the registration is of no sidecar
+ * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
 export const buildSidecarRuleset = (inputs: SidecarInputs): SidecarRuleset =>
   frozen({ ...sidecarRules(inputs), Clusters: sidecarClusters(inputs) })
 
-/** Where the upstreams of a sidecar lead, each cluster once. */
+/** Returns the deduplicated clusters of a sidecar's upstreams. */
 export function sidecarClusters({
   transparent,
   upstreams,
@@ -83,15 +83,15 @@ export function sidecarClusters({
 }
 
 /**
- * Builds all of the ruleset but its clusters, which change whenever an instance comes or goes; frozen.
+ * Builds the frozen proxy config without its clusters, which change whenever an instance is added or removed.
  *
- * @throws HanseError RULESET_INCOMPLETE when the registration is of no sidecar
+ * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
 export function sidecarRules(inputs: SidecarInputs): Omit<SidecarRuleset, 'Clusters'> {
   const { proxy, node, datacenter, trustDomain } = inputs
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
-  if (service === '') incomplete(proxy, 'no destination service is named')
+  if (service === '') incomplete(proxy, 'the registration has no destination service')
   const config: Config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
   const meshOnly = inputs.mesh?.TransparentProxy.MeshDestinationsOnly ?? false
   return frozen({
@@ -121,12 +121,12 @@ function incomplete(proxy: NodeService, what: string): never {
   throw meshError('RULESET_INCOMPLETE', { proxy: proxy.ID, what })
 }
 
-/** Where a sidecar listens that is registered without an address: everywhere, by IPv4 or IPv6 as its node's address. */
+/** The bind address for a proxy registered without an address: the wildcard address in the IP family of its node. */
 export const allAddresses = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 const LOCAL_ADDRESS_DEFAULT = '127.0.0.1'
 const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000
 
-/** Those of the registration, or else those of config entries. */
+/** Returns the access log settings from the registration, or else from the config entries. */
 export const accessLogsOf = ({
   proxy: { Proxy: own },
   defaults,
@@ -140,18 +140,19 @@ export function tlsDemands(mesh: Mesh | undefined, direction: 'Incoming' | 'Outg
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }
 
-/** One with a kind of proxy that nobody knows stays, so that somebody is told of it. */
+/** Keeps extensions with an unknown proxy type, so that the problem is reported. */
 const isForSidecars = (extension: EnvoyExtension): boolean => !GATEWAYS.some((kind) => isForProxies(extension, kind))
 const GATEWAYS = ['api-gateway', 'terminating-gateway']
 
-/** Names the extensions for a gateway of a kind where none has an effect. */
+/** Lists the extensions that target a gateway kind that does not support extensions. */
 export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: ServiceConfigResponse): readonly string[] =>
   (EnvoyExtensions ?? []).filter((each) => isForProxies(each, kind)).map(({ Name }) => `extension "${Name}"`)
 
 /**
- * The extensions of a proxy. Those of the registration take the place of those of config entries, which come for all services first.
+ * Returns a proxy's extensions. Extensions in the registration replace those from config entries, where proxy-defaults
+ * come first.
  *
- * @param isForIt - whether one is for proxies of its kind
+ * @param isForIt - whether an extension applies to this kind of proxy
  */
 export function extensionsOf(
   { proxy, defaults }: Pick<SidecarInputs, 'proxy' | 'defaults'>,
@@ -192,7 +193,7 @@ function publicListener(inputs: SidecarInputs, config: Config): PublicListener {
   }
 }
 
-/** Paths come first, so that the limit for all is for what is left. */
+/** Per-path limits come first, so that the instance-wide limit covers the remaining requests. */
 function rateLimits({ defaults }: SidecarInputs): RateLimit[] {
   const { Routes, ...others } = defaults.RateLimits.InstanceLevel
   const all = [...(Routes ?? []), { ...others, PathExact: '', PathPrefix: '', PathRegex: '' }]
@@ -217,7 +218,7 @@ function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
 const isPermissive = ({ proxy, defaults }: UpstreamContext): boolean =>
   (proxy.Proxy.MutualTLSMode || defaults.MutualTLSMode) === 'permissive'
 
-/** The names of settings that were made and have no place in a ruleset. */
+/** Lists the configured settings that a proxy config cannot express. */
 function unsupported(inputs: SidecarInputs): string[] {
   const { Proxy: proxy } = inputs.proxy
   const settings: Readonly<Record<string, boolean>> = {

@@ -1,8 +1,8 @@
 /**
- * One upstream's chain and endpoints → what a sidecar must know of that upstream, with the clusters it leads to.
+ * Builds one upstream of a proxy config, and its clusters, from the discovery chain and endpoints.
  *
- * It is built by itself, so that a change at one upstream leaves those of the others as they are; and where the chain leads by itself
- * again, which is the same for all that have this chain, and changes whenever an instance does.
+ * Each upstream is built separately, so that a change to one does not affect the others. Its clusters are built
+ * separately too: they are shared by all proxies with the same chain, and change whenever an instance does.
  */
 import type { CompiledDiscoveryChain } from '#codec'
 import { frozen } from '../entries/frozen.ts'
@@ -13,22 +13,22 @@ import { addressesOf, type EndpointSources, type InstanceAddresses } from './end
 import type { RulesetCluster, RulesetUpstream, UpstreamLimits } from './ruleset.ts'
 import type { UpstreamQuestion } from './upstreams.ts'
 
-/** An upstream, and the clusters that its chain leads to. */
+/** An upstream and the clusters of its chain. */
 export interface BuiltUpstream extends LedTo {
   readonly upstream: RulesetUpstream
 }
 
-/** Where a chain leads. */
+/** The clusters of a chain and the addresses of its service. */
 export interface LedTo {
   readonly clusters: readonly RulesetCluster[]
-  /** Worked out for those alone who ask. */
+  /** Computed lazily. */
   readonly addresses: () => InstanceAddresses
 }
 
 /**
- * Builds one upstream of a sidecar, frozen.
+ * Builds one frozen upstream.
  *
- * @param chain - the answer to `question.chain`
+ * @param chain - the chain compiled for `question.chain`
  */
 export const buildUpstream = (
   question: UpstreamQuestion,
@@ -36,7 +36,7 @@ export const buildUpstream = (
   sources: EndpointSources,
 ): BuiltUpstream => frozen({ upstream: upstreamOf(question, chain), ...ledTo(chainQuestion(question), chain, sources) })
 
-/** What a sidecar must know of an upstream besides where its chain leads, frozen. */
+/** Builds the frozen upstream without its clusters. */
 export function upstreamOf(
   { id, name, datacenter, listener, config }: UpstreamQuestion,
   chain: CompiledDiscoveryChain,
@@ -57,16 +57,16 @@ export function upstreamOf(
   })
 }
 
-/** All of a question that decides about its chain, and where that leads. */
+/** The fields of an upstream query that determine its chain and clusters. */
 export type ChainQuestion = Pick<UpstreamQuestion, 'name' | 'port' | 'datacenter' | 'chain' | 'isOptional'>
 
-/** Leaves out of a question what its chain does not depend on, so that equal texts mean the same chain. */
+/** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
 export const chainQuestion = ({ name, port, datacenter, chain, isOptional }: UpstreamQuestion): ChainQuestion => ({
   ...{ name, port, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 
-/** Where the chain of an upstream leads, frozen. */
+/** Builds the frozen clusters of an upstream's chain. */
 export function ledTo(
   { name, port, datacenter, chain: { trustDomain } }: ChainQuestion,
   chain: CompiledDiscoveryChain,
@@ -77,7 +77,7 @@ export function ledTo(
     return port === '' ? all : all.filter(({ Service }) => leadsToPort(Service, port))
   }
   const clusters = clustersOf(chain, trustDomain, { ...sources, instances })
-  // The addresses of instances stand for the service as a whole.
+  // Instance addresses map to the service as a whole, not to a named port.
   let known: InstanceAddresses | undefined
   const addresses = () => {
     known ??= port === '' ? addressesOf(name, datacenter, sources) : { shared: [], own: [] }
@@ -86,7 +86,10 @@ export function ledTo(
   return frozen({ clusters: [...clusters.values()], addresses })
 }
 
-/** What may be asked of the upstream at a time. Entries write the keys `MaxConnections`, registrations `max_connections`. */
+/**
+ * Reads an upstream's circuit breaker limits. Config entries use keys like `MaxConnections`, registrations
+ * `max_connections`.
+ */
 export function limitsOf(config: Readonly<Record<string, unknown>>): UpstreamLimits {
   const limits = spelledAlike(config['limits'])
   const limit = (key: string) => Math.max(0, Number(limits[key]) || 0)

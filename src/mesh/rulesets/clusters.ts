@@ -1,7 +1,7 @@
 /**
- * The clusters of a chain: one for each resolver, with what it fails over to.
+ * The clusters of a discovery chain: one per resolver node, including its failover targets.
  *
- * Names are Consul's, so that dashboards and Envoy's own statistics keep their meaning.
+ * Cluster names are the same as Consul's, so that dashboards and Envoy statistics keep their meaning.
  *
  * Source: docs/protocol/federation.md §8.
  */
@@ -14,7 +14,7 @@ const NS_PER_MS = 1e6
 
 type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
 
-/** The sources of endpoints, some of which may not have answered yet. */
+/** Endpoint sources, some of which may still be waiting for their first result. */
 export interface TargetSources extends EndpointSources {
   readonly isPending?: (target: DiscoveryTarget) => boolean
 }
@@ -33,7 +33,7 @@ export function clustersOf(
   return clusters
 }
 
-/** The names of these clusters. */
+/** Cluster names by resolver node. */
 export function clusterNames(chain: CompiledDiscoveryChain): Map<string, string> {
   const names = new Map<string, string>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
@@ -46,7 +46,7 @@ export function clusterNames(chain: CompiledDiscoveryChain): Map<string, string>
 const clusterName = ({ CustomizationHash }: CompiledDiscoveryChain, { Name }: DiscoveryTarget) =>
   CustomizationHash === '' ? Name : `${CustomizationHash}~${Name}`
 
-/** What a resolver leads to, and then what it fails over to. */
+/** Returns a resolver's primary target, followed by its failover targets. */
 const targetsOf = ({ Targets }: CompiledDiscoveryChain, { Target, Failover }: Resolver): DiscoveryTarget[] =>
   [Target, ...(Failover?.Targets ?? [])].flatMap((id) => Targets?.[id] ?? [])
 
@@ -91,7 +91,7 @@ function rulesetTarget(
   }
 }
 
-/** For connections whose requests no one looks at: the route for all of them, then splits by weight. */
+/** Returns the weighted clusters for L4 connections: takes the catch-all route, then its splits. */
 export function splitsOf(chain: CompiledDiscoveryChain, clusters: ReadonlyMap<string, string>): WeightedCluster[] {
   let key = chain.StartNode
   const routes = chain.Nodes?.[key]?.Routes ?? []

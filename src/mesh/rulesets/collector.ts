@@ -1,6 +1,6 @@
 /**
- * The collector of metrics in the mesh (`envoy_telemetry_collector_bind_socket_dir`): Envoy writes its metrics to a socket of its own, and
- * the listener there leads to the collector as to any other upstream.
+ * The telemetry collector upstream (`envoy_telemetry_collector_bind_socket_dir`). Envoy writes its metrics to one of
+ * its own listeners on a Unix socket, which forwards them to the collector like any other upstream.
  */
 import { createHash } from 'node:crypto'
 import type { BuiltUpstream } from './build-upstream.ts'
@@ -8,13 +8,13 @@ import { questionAbout, textOf, type UpstreamContext, type UpstreamQuestion } fr
 
 const SERVICE = 'consul-telemetry-collector'
 
-/** The socket at which a proxy's own listener takes metrics for the collector in the mesh. */
+/** Returns the path of the Unix socket on which a proxy accepts metrics for the collector. */
 export function collectorSocket(folder: string, proxyId: string): string {
   const name = createHash('sha1').update(`default_${proxyId}`).digest('base64url')
   return `${folder.replace(/\/+$/, '')}/${name}.sock`
 }
 
-/** What is to be known of the collector; undefined where nobody sends it anything. */
+/** Returns the upstream query for the collector, or undefined if the proxy does not use one. */
 export function collectorQuestion(context: UpstreamContext): UpstreamQuestion | undefined {
   const { proxy, defaults, datacenter } = context
   const folder = textOf({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }, 'envoy_telemetry_collector_bind_socket_dir')
@@ -25,5 +25,5 @@ export function collectorQuestion(context: UpstreamContext): UpstreamQuestion | 
   return { ...question, listener, isOptional: true }
 }
 
-/** Metrics travel by gRPC, whatever config entries say of the service. */
+/** Metrics are sent over gRPC, regardless of the protocol in the service's config entries. */
 export const collectorUpstream = ({ upstream }: BuiltUpstream) => ({ ...upstream, Protocol: 'grpc' })

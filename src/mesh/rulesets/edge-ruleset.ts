@@ -1,8 +1,8 @@
 /**
- * All that one gateway at the edge of the mesh must know, in terms that every data plane can render: who comes in from outside, by an
- * ingress or API gateway, and who goes out, by a terminating gateway.
+ * Proxy config types for gateways at the edge of the mesh, independent of the data plane: ingress and API gateways for
+ * inbound traffic, terminating gateways for outbound traffic.
  *
- * Certificates are parts of these values, so they are as secret as those.
+ * These values include private keys and must be treated as secrets.
  */
 import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
 import type { InboundHttp } from './inbound-http.ts'
@@ -23,51 +23,51 @@ export interface EntranceRuleset {
   readonly Kind: 'ingress-gateway' | 'api-gateway'
   readonly ProxyID: string
   readonly Node: string
-  /** The gateway's own service, as which it calls others. */
+  /** The gateway's service name, which is its identity towards upstreams. */
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
   readonly Leaf: RulesetLeaf
-  /** Every root that is trusted, PEM. */
+  /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
-  /** How the mesh's TLS is spoken with callers, and with upstreams. */
+  /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: SidecarRuleset['TLS']
   readonly HTTP: InboundHttp
   readonly AccessLogs: SidecarRuleset['AccessLogs']
-  /** Extensions of Envoy, in the order in which they are applied. */
+  /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly RulesetExtension[]
-  /** What people said about this gateway, as they said it. */
+  /** The opaque, user-supplied proxy configuration. */
   readonly Config: Readonly<Record<string, unknown>>
-  /** What config entries ask for and no part of a ruleset says: no data plane does it. */
+  /** Configured settings that a proxy config cannot express, and that no data plane implements. */
   readonly Unsupported: readonly string[]
   readonly Listeners: readonly EntranceListener[]
-  /** Those that listeners show instead of the leaf. */
+  /** Certificates that listeners serve instead of the leaf certificate. */
   readonly Certificates: readonly EntranceCertificate[]
-  /** All that listeners lead to, by their `ID`. */
+  /** The upstreams that listeners reference by `ID`. */
   readonly Upstreams: readonly RulesetUpstream[]
-  /** The clusters of all upstreams, each once, sorted by name. */
+  /** The clusters of all upstreams, deduplicated and sorted by name. */
   readonly Clusters: readonly RulesetCluster[]
 }
 
-/** A port that is called from outside of the mesh. */
+/** A listener for clients outside the mesh. */
 export interface EntranceListener {
   readonly Name: string
   readonly Address: string
   readonly Port: number
   readonly Protocol: string
   readonly TLS: EntranceTls
-  /** Where requests go, by the host that they ask for; one for all connections where nobody looks at requests. */
+  /** Virtual hosts. An L4 listener has a single one for all connections. */
   readonly Hosts: readonly EntranceHost[]
 }
 
-/** How callers from outside are spoken with. */
+/** TLS settings for external clients. */
 export interface EntranceTls extends TlsDemands {
   readonly Enabled: boolean
-  /** Names of the gateway's certificates; its own leaf where there are none. */
+  /** Names of the gateway's certificates. If empty, the leaf certificate is served. */
   readonly Certificates: readonly string[]
 }
 
-/** A certificate for callers from outside: as PEM texts, or as paths of files on the gateway's machine. */
+/** A certificate for external clients: inline PEM, or paths of files on the gateway's host. */
 export interface EntranceCertificate {
   readonly Name: string
   readonly AreFiles: boolean
@@ -75,12 +75,12 @@ export interface EntranceCertificate {
   readonly PrivateKey: string
 }
 
-/** Some hosts, and the upstream that their requests go to. */
+/** A virtual host: its domains and the upstream that receives their requests. */
 export interface EntranceHost {
   readonly Name: string
-  /** With and without the port; `*` at the beginning or the end stands for anything. */
+  /** Listed with and without the port. A leading or trailing `*` is a wildcard. */
   readonly Domains: readonly string[]
-  /** The `ID` of an upstream; empty where all requests are refused. */
+  /** The `ID` of an upstream; empty if all requests are rejected. */
   readonly Upstream: string
   readonly RequestHeaders: HeaderModifiers | null
   readonly ResponseHeaders: HeaderModifiers | null
@@ -95,7 +95,7 @@ export interface ExitRuleset {
   readonly Datacenter: string
   readonly TrustDomain: string
   readonly Binds: readonly GatewayBind[]
-  /** How long a connection may take to open; 0 leaves that to the data plane. */
+  /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   readonly Roots: readonly string[]
   readonly TLS: SidecarRuleset['TLS']
@@ -103,40 +103,40 @@ export interface ExitRuleset {
   readonly AccessLogs: SidecarRuleset['AccessLogs']
   readonly Config: Readonly<Record<string, unknown>>
   readonly Unsupported: readonly string[]
-  /** Those that the gateway speaks for. */
+  /** The services linked to the gateway. */
   readonly Services: readonly ExitService[]
 }
 
-/** A service outside of the mesh, with the certificate by which it is one of the mesh's. */
+/** An external service linked to a terminating gateway, with the leaf certificate that identifies it in the mesh. */
 export interface ExitService {
   readonly Name: string
   readonly Leaf: RulesetLeaf
   readonly Protocol: string
   readonly DefaultAllow: boolean
-  /** The first that fits the caller decides. */
+  /** The first rule that matches the caller wins. */
   readonly Rules: readonly IntentionRule[]
-  /** Those that issue the tokens that `Rules` ask for. */
+  /** The JWT providers that `Rules` reference. */
   readonly JwtProviders: readonly JwtProvider[]
-  /** The service and its subsets; or each of its addresses, where a config entry names these. */
+  /** The service and its subsets, or each of its addresses if service-defaults define a destination. */
   readonly Targets: readonly ExitTarget[]
-  /** TLS to the service: where there is no CA file, there is none. All are paths on the gateway's machine. */
+  /** TLS origination, enabled if a CA file is set. The files are paths on the gateway's host. */
   readonly CAFile: string
   readonly CertFile: string
   readonly KeyFile: string
-  /** The name that the service shows in its certificate. */
+  /** The name expected in the service's certificate. */
   readonly SNI: string
-  /** Whether requests name the host that they go to, instead of the one that the caller wrote. */
+  /** Whether the Host header is rewritten to the host name of the endpoint. */
   readonly RewritesHost: boolean
-  /** From the service's resolver, for all targets. A timeout is 0 where it is not set, and negative where it is turned off. */
+  /** From the service's resolver, for all targets. A timeout is 0 if not set, and negative if disabled. */
   readonly RequestTimeoutMs: number
   readonly ConnectTimeoutMs: number
   readonly LoadBalancer: LoadBalancer | null
 }
 
-/** What is asked for by one name. */
+/** The endpoints that one SNI selects. */
 export interface ExitTarget {
   readonly SNI: string
-  /** Whether it is one address that a config entry names, and no instance of the catalog. */
+  /** Whether this is a destination address from a config entry rather than instances from the catalog. */
   readonly IsAddress: boolean
   readonly Endpoints: readonly RulesetEndpoint[]
 }

@@ -1,5 +1,5 @@
 /**
- * Which addresses lead to a target: instances themselves, or gateways of this or of its datacenter.
+ * The endpoints of a discovery chain target: its instances, or the mesh gateways of the local or the remote datacenter.
  *
  * Source: docs/protocol/federation.md §8.
  */
@@ -9,17 +9,20 @@ import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#co
 import { portProblem } from '../entries/field-checks.ts'
 import type { RulesetEndpoint } from './ruleset.ts'
 
-/** How a proxy in `datacenter` reaches a target. Without a mode, and at home, directly. */
+/**
+ * Returns the effective mesh gateway mode for a proxy in `datacenter`. It is `none` for a local target or if no mode is
+ * set.
+ */
 export function gatewayOf(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
   if (target.Datacenter === datacenter || target.Peer !== '') return 'none'
   const mode = target.MeshGateway.Mode
   return mode === 'local' || mode === 'remote' ? mode : 'none'
 }
 
-/** What endpoints are made of. */
+/** The catalog data that endpoints are built from. */
 export interface EndpointSources {
   readonly datacenter: string
-  /** Instances of a target that its subset's filter lets through, from the health of its datacenter. */
+  /** A target's instances that match its subset filter, with their health in the target's datacenter. */
   readonly instances: (target: DiscoveryTarget) => readonly CheckServiceNode[]
   /** Mesh gateways of a datacenter. */
   readonly gateways: (datacenter: string) => readonly CheckServiceNode[]
@@ -34,12 +37,15 @@ export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): 
   return instanceEndpoints(sources.instances(target), away ? 'wan' : 'plain', target.Subset.OnlyPassing)
 }
 
-/** Which address of an instance is meant: its own, or the one tagged for its datacenter or for all others. */
+/** Selects an instance's address: the service address, or the `lan` or `wan` tagged address. */
 type Side = 'plain' | 'lan' | 'wan'
 
-/** The endpoints of instances. Instances never change: of thousands, one is another. */
+/**
+ * Memoizes the conversion of instances to endpoints. Instances are immutable, and an update typically replaces one
+ * among thousands.
+ */
 function endpointsMade(side: Side, onlyPassing: boolean): MadeInStretches<CheckServiceNode, RulesetEndpoint> {
-  /** By instance; null where one has none. */
+  /** Null for an instance without a usable address. */
   const known = new WeakMap<CheckServiceNode, RulesetEndpoint | null>()
   return new MadeInStretches((instances) =>
     instances.flatMap((instance) => {
@@ -62,7 +68,7 @@ const bySide = (onlyPassing: boolean) => ({
 const made = { strict: bySide(true), usual: bySide(false) }
 
 /**
- * The endpoints of some instances, in their order.
+ * Converts instances to endpoints, preserving their order.
  *
  * @param onlyPassing - whether an instance with a warning counts as unhealthy
  */
@@ -83,10 +89,12 @@ function addressOf({ Node, Service }: CheckServiceNode, side: Side): ServiceAddr
   return isDialable(chosen.Address) && portProblem(chosen.Port) === undefined ? chosen : undefined
 }
 
-/** Whether Envoy accepts an address. It rejects all endpoints of a cluster for one with an IPv6 zone that it does not have. */
+/**
+ * Whether Envoy accepts an address. One address with an unknown IPv6 zone makes it reject all endpoints of the cluster.
+ */
 export const isDialable = (address: string): boolean => /^[!-$&-~]+$/.test(address)
 
-/** The largest weight that agents accept. Envoy rejects a cluster whose weights add up to more than 32 bits. */
+/** The maximum weight that agents accept. Envoy rejects a cluster whose weights add up to more than 32 bits. */
 const MAX_WEIGHT = 65_535
 
 function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { Healthy: boolean; Weight: number } {
@@ -97,27 +105,30 @@ function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { 
   return { Healthy, Weight: weight === undefined || weight < 1 ? 1 : Math.min(weight, MAX_WEIGHT) }
 }
 
-/** By which addresses the application may call a service of its own datacenter, besides virtual ones that we give out. */
+/**
+ * The addresses at which an application may dial a service in the local datacenter, besides the virtual IPs that Hanse
+ * assigns.
+ */
 export interface InstanceAddresses {
-  /** Those that instances say the whole service has, as the cluster IP of Kubernetes. */
+  /** Service-wide addresses declared by instances, such as a Kubernetes ClusterIP. */
   readonly shared: readonly string[]
-  /** Those of single instances. */
+  /** Addresses of individual instances. */
   readonly own: readonly string[]
 }
 
-/** Instances name the address of their whole service by this tag. */
+/** The tagged address in which instances declare the service-wide address. */
 const SHARED_TAG = 'virtual'
 /** Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second IP. */
 const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
 
-/** All instances of a service in a datacenter, whatever its chain routes to. */
+/** A target for all instances of a service in a datacenter, regardless of its discovery chain. */
 export const wholeService = (Service: string, Datacenter: string): DiscoveryTarget =>
   DiscoveryTarget.of({ Service, Datacenter })
 
-/** The addresses come from the service's own instances, so that a redirect or a subset does not take its cluster IP away. */
+/** The addresses come from the service's own instances, so that a redirect or subset does not remove its ClusterIP. */
 export function addressesOf(name: string, datacenter: string, sources: EndpointSources): InstanceAddresses {
   const instances = datacenter === sources.datacenter ? sources.instances(wholeService(name, datacenter)) : []
-  // A terminating gateway has the calls of many services at its address.
+  // A terminating gateway's address is shared by many services.
   const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
   const distinct = (addresses: readonly (string | undefined)[]) =>
     [

@@ -1,5 +1,5 @@
 /**
- * What ingress and API gateways have in common: what is asked about the services behind them, and the ruleset that it makes.
+ * Builds the proxy config of an ingress or API gateway, and the upstream queries for its backend services.
  */
 import type { Mesh, MsgpackValue, Node } from '#codec'
 import { frozen } from '../entries/frozen.ts'
@@ -12,29 +12,29 @@ import { inboundHttpOf } from './inbound-http.ts'
 import type { RulesetLeaf, RulesetUpstream } from './ruleset.ts'
 import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
 
-/** What a gateway's config entries say, resolved for one registration. */
+/** A gateway's config entries, resolved for one registration. */
 export interface EntrancePlan {
   readonly listeners: readonly EntranceListener[]
   readonly certificates: readonly EntranceCertificate[]
   readonly questions: readonly UpstreamQuestion[]
-  /** Makes more upstreams of those that answer `questions`. */
+  /** Derives additional upstreams from those built for `questions`. */
   readonly compose?: (built: readonly RulesetUpstream[]) => readonly RulesetUpstream[]
   readonly unsupported: readonly string[]
 }
 
-/** Everything that the ruleset of one ingress or API gateway is built from. */
+/** Inputs to the proxy config of an ingress or API gateway. */
 export interface EntranceInputs extends UpstreamContext {
   readonly kind: EntranceRuleset['Kind']
   readonly node: Node
   readonly plan: EntrancePlan
-  /** The answers to the plan's questions, in their order. */
+  /** The upstreams built for the plan's queries, in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
   readonly leaf: RulesetLeaf
   readonly roots: readonly string[]
   readonly mesh: Mesh | undefined
 }
 
-/** Builds the ruleset, frozen. */
+/** Builds the frozen proxy config of an ingress or API gateway. */
 export function buildEntranceRuleset(inputs: EntranceInputs): EntranceRuleset {
   const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf, roots } = inputs
   const own = inputs.upstreams.map(({ upstream }) => upstream)
@@ -62,7 +62,11 @@ export function buildEntranceRuleset(inputs: EntranceInputs): EntranceRuleset {
   })
 }
 
-/** Asks about a service behind a gateway. @param id - names the upstream: one service may be behind several listeners */
+/**
+ * Returns the upstream query for a gateway's backend service.
+ *
+ * @param id - the upstream ID; one service may be a backend of several listeners
+ */
 export function questionBehind(
   { proxy, datacenter, trustDomain, defaults }: UpstreamContext,
   service: string,
@@ -85,14 +89,14 @@ export function questionBehind(
   }
 }
 
-/** Hosts as requests name them, in the form that a port gets: with it and without. */
+/** Returns the virtual host domains for a listener: each host with and without the port. */
 export function domainsOf(hosts: readonly string[], port: number): readonly string[] {
   const all = hosts.map((host) => host.toLowerCase())
   const withPort = all.filter((host) => !/:\d+$/.test(host)).map((host) => `${host}:${port}`)
   return [...new Set([...all, ...withPort])]
 }
 
-/** The same hosts with each domain in one place only, the first: Envoy refuses all of them otherwise. */
+/** Keeps only the first occurrence of each domain. Envoy rejects all virtual hosts if a domain is duplicated. */
 export function withoutRepeated(hosts: readonly EntranceHost[]): readonly EntranceHost[] {
   const seen = new Set<string>()
   return hosts.flatMap((host) => {

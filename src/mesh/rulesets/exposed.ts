@@ -1,31 +1,32 @@
 /**
- * What of an application is reachable without the mesh: paths that people name, and those that the agent's checks ask for.
+ * Exposed paths: HTTP paths of an application that are reachable without mTLS, either listed by the user or used by the
+ * agent's health checks.
  */
 import { isIP } from 'node:net'
 import { GRPC_HEALTH_CHECK, type HealthCheck, type Node, type NodeService, type ServiceConfigResponse } from '#codec'
 import type { ExposedCheck, ExposedPath, SidecarRuleset } from './ruleset.ts'
 
-/** What exposed paths are made from. */
+/** Inputs to a sidecar's exposed paths. */
 export interface ExposedInputs {
   readonly node: Node
   readonly proxy: NodeService
   readonly defaults: ServiceConfigResponse
-  /** Those of the application, where its sidecar exposes them. */
+  /** The application's health checks, if the sidecar exposes them. */
   readonly checks?: readonly HealthCheck[]
 }
 
 const HTTP_PORT = 80
 const THIS_MACHINE = ['127.0.0.1/8', '::1/128']
 
-/** Whether the checks of a sidecar's application are asked through it. */
+/** Whether the application's health checks go through its sidecar (`Expose.Checks`). */
 export const exposesChecks = ({ proxy, defaults }: Pick<ExposedInputs, 'proxy' | 'defaults'>): boolean =>
   proxy.Proxy.Expose.Checks || defaults.Expose.Checks
 
-/** The ID that the application of a sidecar is registered by. */
+/** Returns the service ID of a sidecar's application. */
 export const applicationId = ({ Proxy: { DestinationServiceID, DestinationServiceName } }: NodeService): string =>
   DestinationServiceID || DestinationServiceName
 
-/** The paths that anybody may ask for. */
+/** Returns the exposed paths, which are open to any client. */
 export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] {
   const own = proxy.Proxy.Expose.Paths ?? []
   const paths = own.length > 0 ? own : (defaults.Expose.Paths ?? [])
@@ -37,7 +38,7 @@ export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] 
   }))
 }
 
-/** What checks ask for, which their agent alone may do: from its own address, or from this machine. */
+/** Returns the paths exposed for health checks. Only the agent may use them, from its own address or from loopback. */
 export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): ExposedCheck[] {
   const addresses = new Set([node.Address, proxy.Address].filter((address) => isIP(address) !== 0))
   const Callers = [...THIS_MACHINE, ...[...addresses].map((each) => `${each}/${isIP(each) === 6 ? 128 : 32}`)]
@@ -50,7 +51,7 @@ export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): Expo
   })
 }
 
-/** All of both, with who may ask: anybody where no callers are named. */
+/** Returns both exposed paths and exposed checks. An empty `Callers` list allows any client. */
 export const allExposed = ({
   ExposedPaths,
   ExposedChecks,

@@ -1,5 +1,5 @@
 /**
- * Where a gateway listens: at the address of its registration, and at others that its configuration names.
+ * A gateway's bind addresses: its registered address, and additional addresses from its configuration.
  *
  * Source: the public reference of gateways' options (`envoy_gateway_…`).
  */
@@ -9,10 +9,10 @@ import { spelledAlike } from '../plain.ts'
 import { allAddresses } from './build-sidecar.ts'
 import type { GatewayBind } from './ruleset.ts'
 
-/** What people wrote for a gateway, as JSON has it. */
+/** A gateway's opaque configuration, as JSON values. */
 type Config = Readonly<Record<string, unknown>>
 
-/** The address of an instance's virtual service, which no machine has. */
+/** The tagged address that holds a service's virtual IP, which cannot be bound. */
 const VIRTUAL = 'consul-virtual'
 
 /** Makes a mesh gateway listen on its tagged address `wan`, with IP_FREEBIND: the host need not have the address yet. */
@@ -22,7 +22,7 @@ export const FREEBIND_WAN = 'envoy_gateway_freebind_wan_address'
 export const isFreebind = ({ Name }: GatewayBind, config: Config): boolean =>
   Name === 'wan' && isSaid(config[FREEBIND_WAN])
 
-/** The places at which a gateway listens, each once. */
+/** Returns a gateway's deduplicated bind addresses. */
 export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Config): readonly GatewayBind[] {
   const own = { Name: 'default', Address: proxy.Address || allAddresses(nodeAddress), Port: proxy.Port }
   const all = [
@@ -33,7 +33,7 @@ export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Co
       : []),
     ...named(config['envoy_gateway_bind_addresses']),
   ]
-  // A name or no port cannot be listened at, and one such listener would have Envoy refuse the others with it.
+  // A host name or port 0 cannot be bound, and one such listener would make Envoy reject the others too.
   const possible = all.filter(({ Address, Port }) => isIP(Address) !== 0 && Port > 0)
   const isAt = (one: GatewayBind) => (other: GatewayBind) => one.Address === other.Address && one.Port === other.Port
   return possible.filter((bind, index) => possible.findIndex(isAt(bind)) === index)

@@ -4,7 +4,7 @@
 import { type Mesh, RequestNormalization } from '#codec'
 import type { PublicListener } from './ruleset.ts'
 
-/** XFCC sanitising and request normalisation. */
+/** XFCC sanitizing and request normalization. */
 export type InboundHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 
 export const inboundHttpOf = (mesh: Mesh | undefined): InboundHttp => ({

@@ -1,5 +1,5 @@
 /**
- * The entry `ingress-gateway` → the listeners of a gateway, and what is to be known of the services behind them.
+ * Resolves an `ingress-gateway` entry into the gateway's listeners and the upstream queries for its backend services.
  *
  * Source: docs/protocol/xds.md §4.
  */
@@ -14,12 +14,12 @@ import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
 type Service = NonNullable<IngressListener['Services']>[number]
 type Config = Readonly<Record<string, MsgpackValue>>
 
-/** What the plan of an ingress gateway is made from. */
+/** Inputs to an ingress gateway's plan. */
 export interface IngressInputs extends UpstreamContext {
   readonly node: Node
-  /** Undefined while nobody has written one: then the gateway does nothing. */
+  /** Undefined if the entry does not exist; the gateway then has no listeners. */
   readonly entry: IngressGateway | undefined
-  /** The services that the entry means, with the ports of their listeners. */
+  /** The services that the entry selects, with their listener ports. */
   readonly links: readonly GatewayService[]
 }
 
@@ -44,7 +44,7 @@ export function ingressPlan(inputs: IngressInputs): EntrancePlan {
       })
     }
     for (const { name, said } of behind) ask(said, name, name)
-    // A host that the entry gives to a service is not lost to the default host of another service's name.
+    // An explicitly configured host takes precedence over another service's default host.
     const given = new Set(behind.flatMap(({ said }) => domainsOf(said.Hosts ?? [], Port)))
     const hosts = behind.map(({ name, said }) => {
       const domains = domainsFor(name, said, Port).filter((domain) => said.Hosts?.length || !given.has(domain))
@@ -55,7 +55,7 @@ export function ingressPlan(inputs: IngressInputs): EntrancePlan {
   return { listeners, certificates: [], questions: [...questions.values()], unsupported: unsupported(entry) }
 }
 
-/** The services at a listener, each with what the entry says of it, or of all. */
+/** Returns a listener's services, each with its own settings or the wildcard's. */
 function servicesOf(
   links: readonly GatewayService[],
   { Port, Services }: IngressListener,
@@ -78,7 +78,7 @@ const hostOf = (Name: string, Domains: readonly string[], Upstream: string, said
 
 type GatewayTls = IngressGateway['TLS']
 
-/** What a listener says is stronger; it cannot switch off what is on for all. */
+/** The listener's settings override the gateway's, but cannot disable TLS that is enabled for the whole gateway. */
 function tlsOf(all: GatewayTls | undefined, own: GatewayTls | null): EntranceTls {
   return {
     Enabled: (all?.Enabled ?? false) || (own?.Enabled ?? false),
@@ -91,7 +91,7 @@ function tlsOf(all: GatewayTls | undefined, own: GatewayTls | null): EntranceTls
 
 type Limits = Pick<Service, 'MaxConnections' | 'MaxPendingRequests' | 'MaxConcurrentRequests' | 'PassiveHealthCheck'>
 
-/** The limits of a service, or those for all, as upstreams have them. */
+/** Converts a service's limits, or the gateway's defaults, to upstream configuration. */
 function limitsOf(own: Limits, all: Limits | null): Config {
   const limits = Object.entries({
     max_connections: own.MaxConnections || all?.MaxConnections,

@@ -1,11 +1,11 @@
 /**
- * Intentions → the rules that a sidecar applies to its callers, the most particular first.
+ * Converts intentions to the rules that a sidecar applies to its callers, in precedence order.
  */
 import type { Intention, IntentionPermission } from '#codec'
 import { byPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './ruleset.ts'
 
-/** Makes the rules. Callers from peers are not served, so intentions about them are not told. */
+/** Builds the rules. Intentions with a peer source are omitted, because callers from peers are not supported. */
 export function intentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
   return [...intentions].sort(byPrecedence).flatMap((intention) => {
     const { SourceName: Source, SourceDatacenter, SourcePeer, Precedence } = intention
@@ -17,23 +17,23 @@ export function intentionRules(trustDomain: string, intentions: readonly Intenti
   })
 }
 
-/** A part of a URI, as an expression. */
+/** Regex for one URI path segment. */
 const ANY_NAME = '[^/]+'
 
 function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intention): string {
   const source = SourceName === '*' ? ANY_NAME : escaped(SourceName)
-  // A certificate may spell its datacenter otherwise, and is of the same.
+  // A certificate may spell the same datacenter in a different case.
   const datacenter = SourceDatacenter === '' ? ANY_NAME : `(?i:${escaped(SourceDatacenter)})`
-  // The dots of the trust domain are not escaped, as in the expressions that Consul gives to Envoy.
+  // The dots in the trust domain are not escaped, as in the regexes that Consul sends to Envoy.
   return `^spiffe://${trustDomain}/ns/default/dc/${datacenter}/svc/${source}$`
 }
 
-/** A name as it stands in a URI, and as an expression that matches nothing else. */
+/** Escapes a name first for a URI and then for a regex. */
 const escaped = (name: string) => encodeURIComponent(name).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /**
- * What an intention says of requests. A token that all of them need (JWT) stands in each permission that allows and asks for
- * none by itself: a proxy that looks at nothing else lets nobody in without one.
+ * Returns an intention's L7 permissions. An intention-wide JWT requirement is copied into each allow that has none of
+ * its own, so that a proxy that reads only the permissions never allows a request without a token.
  */
 function permissionsOf({ Permissions, Action, JWT }: Intention): IntentionPermission[] {
   const own = (Permissions ?? []).filter((permission) => permission !== null)

@@ -1,13 +1,13 @@
 /**
- * The rulesets of all kinds of proxies, and the JSON by which one is told from another.
+ * The union of all proxy config types, and the JSON form that is used to compare them.
  */
 import type { EntranceRuleset, ExitRuleset } from './edge-ruleset.ts'
 import { MeshGatewayRuleset, SidecarRuleset } from './schema.ts'
 
-/** The complete configuration of one proxy, told apart by `Kind`. */
+/** The complete configuration of one proxy, discriminated by `Kind`. Consul calls this a config snapshot. */
 export type ProxyRuleset = SidecarRuleset | MeshGatewayRuleset | EntranceRuleset | ExitRuleset
 
-/** The JSON of a ruleset of any kind. The built-in proxies read that of sidecars and of mesh gateways. */
+/** Converts a proxy config of any kind to JSON. The built-in proxies consume the sidecar and mesh gateway forms. */
 export function rulesetJson(told: ProxyRuleset): unknown {
   if (told.Kind === 'connect-proxy') return SidecarRuleset.toJson(told)
   if (told.Kind === 'mesh-gateway') return MeshGatewayRuleset.toJson(told)

@@ -1,7 +1,9 @@
 /**
- * All that one proxy must know, in terms that every data plane can render: the built-in proxy and Envoy alike.
+ * Proxy config types for sidecars and mesh gateways, independent of the data plane: both the built-in proxy and Envoy
+ * are configured from them.
  *
- * Plain, frozen values that JSON can carry. Certificates are parts of it, so a ruleset is as secret as its leaf.
+ * The values are plain, frozen and serializable as JSON. They include the leaf certificate's private key and must be
+ * treated as secrets.
  */
 import type {
   AccessLogs,
@@ -17,62 +19,62 @@ export interface SidecarRuleset {
   readonly Kind: 'connect-proxy'
   readonly ProxyID: string
   readonly Node: string
-  /** The service that the proxy speaks for. */
+  /** The service that the proxy represents. */
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
   readonly Leaf: RulesetLeaf
-  /** Every root that is trusted, PEM. */
+  /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
-  /** How the mesh's TLS is spoken with callers, and with upstreams. */
+  /** Mesh TLS parameters for incoming and outgoing connections. */
   readonly TLS: { readonly Incoming: TlsDemands; readonly Outgoing: TlsDemands }
   readonly AccessLogs: AccessLogs
-  /** Extensions of Envoy, in the order in which they are applied. */
+  /** Envoy extensions, in the order in which they are applied. */
   readonly Extensions: readonly RulesetExtension[]
   readonly Public: PublicListener
   readonly ExposedPaths: readonly ExposedPath[]
-  /** Apart from the paths that all may ask for, so that no sidecar of an earlier release opens them to all. */
+  /** Separate from `ExposedPaths`, so that a sidecar from an earlier release does not open them to every client. */
   readonly ExposedChecks: readonly ExposedCheck[]
-  /** What people said about this proxy, as they said it: JSON for Envoy and the like. */
+  /** The opaque, user-supplied proxy configuration, including Envoy escape-hatch overrides. */
   readonly Config: Readonly<Record<string, unknown>>
   readonly Transparent: TransparentRules
-  /** Where Envoy sends its metrics, if that is in the mesh. */
+  /** The telemetry collector upstream that receives Envoy's metrics, if configured. */
   readonly Collector: RulesetUpstream | null
-  /** What the registration or a config entry asks for and no part of a ruleset says: no data plane does it. */
+  /** Configured settings that a proxy config cannot express, and that no data plane implements. */
   readonly Unsupported: readonly string[]
-  /** The upstreams, in the order of the registration. */
+  /** The upstreams, in registration order. */
   readonly Upstreams: readonly RulesetUpstream[]
-  /** The clusters of all upstreams, each once, sorted by name. */
+  /** The clusters of all upstreams, deduplicated and sorted by name. */
   readonly Clusters: readonly RulesetCluster[]
 }
 
-/** The sidecar's own leaf certificate with its private key, as PEM texts. */
+/** A proxy's leaf certificate and private key, as PEM. */
 export interface RulesetLeaf {
   /** The certificate, then its intermediates. */
   readonly CertPEM: string
   readonly PrivateKeyPEM: string
-  /** When the certificate ends, as RFC 3339 text. */
+  /** The certificate's expiry time, in RFC 3339 format. */
   readonly ValidBefore: string
 }
 
-/** What TLS has to be, in the words of the config entry `mesh`; what is empty is left to the data plane. */
+/** TLS parameters as written in the `mesh` config entry. Empty values use the data plane's defaults. */
 export interface TlsDemands {
   readonly MinVersion: string
   readonly MaxVersion: string
   readonly CipherSuites: readonly string[]
 }
 
-/** An extension of Envoy, as people configured it. */
+/** An Envoy extension as configured by the user. */
 export interface RulesetExtension {
   readonly Name: string
-  /** Whether what it is for has to stay closed without it. */
+  /** Whether traffic must be blocked if the extension cannot be applied (fail closed). */
   readonly Required: boolean
   readonly Arguments: Readonly<Record<string, unknown>>
-  /** The versions of Envoy that it is for, such as `>= 1.36`; empty for all. */
+  /** An Envoy version constraint, such as `>= 1.36`; empty for all versions. */
   readonly EnvoyVersion: string
 }
 
-/** Where the mesh calls the service: mutual TLS, then intentions, then the application. */
+/** The inbound listener: terminates mTLS, enforces intentions, and forwards to the application. */
 export interface PublicListener {
   readonly Name: string
   readonly Address: string
@@ -81,49 +83,55 @@ export interface PublicListener {
   readonly LocalApp: LocalApp
   readonly Ports: readonly NamedPort[]
   readonly MaxInboundConnections: number
-  /** How many requests this instance takes, whoever they are from. The first that fits a request counts. */
+  /** Request rate limits for this instance, across all callers. The first limit that matches a request applies. */
   readonly RateLimits: readonly RateLimit[]
-  /** Whether those that are not in the mesh yet may call the application at its own port: without TLS and intentions. */
+  /**
+   * Permissive mTLS: whether clients outside the mesh may connect to the application's own port, without TLS or
+   * intentions.
+   */
   readonly Permissive: boolean
   readonly DefaultAllow: boolean
-  /** The first that fits the caller decides. */
+  /** The first rule that matches the caller wins. */
   readonly Rules: readonly IntentionRule[]
-  /** Those that issue the tokens that `Rules` ask for. */
+  /** The JWT providers that `Rules` reference. */
   readonly JwtProviders: readonly JwtProvider[]
-  /** Whether the application is not told who calls. */
+  /** Whether the caller's identity (the XFCC header) is withheld from the application. */
   readonly HidesCaller: boolean
-  /** How requests are written anew before intentions look at them. */
+  /** How requests are normalized before intentions are evaluated. */
   readonly Normalization: RequestNormalization
 }
 
-/** A limit for the requests of one path, or for all where no path is set. */
+/** A request rate limit for one path, or for all requests if no path is set. */
 export interface RateLimit {
   readonly PathExact: string
   readonly PathPrefix: string
   readonly PathRegex: string
   readonly PerSecond: number
-  /** How many may come at once. */
+  /** Maximum burst size. */
   readonly Burst: number
 }
 
-/** A port of the application that callers name. Unless it is the default one, bytes pass there, and intentions about requests let nobody in. */
+/**
+ * A named port of the application. Ports other than the default are proxied at L4, so L7 intentions deny all callers
+ * there.
+ */
 export interface NamedPort {
   readonly Name: string
-  /** The server name by which it is called. */
+  /** The SNI that selects this port. */
   readonly SNI: string
   readonly Port: number
 }
 
-/** Where the application listens that the sidecar speaks for. */
+/** The address and timeouts of the sidecar's local application. */
 export interface LocalApp {
   readonly Address: string
   readonly Port: number
-  /** Instead of address and port when it is set. */
+  /** If set, used instead of the address and port. */
   readonly SocketPath: string
   readonly ConnectTimeoutMs: number
-  /** How long a request may take; 0 leaves that to the data plane. */
+  /** Request timeout; 0 uses the data plane's default. */
   readonly RequestTimeoutMs: number
-  /** How long a request may stand still; 0 leaves that to the data plane. */
+  /** Idle timeout for a request; 0 uses the data plane's default. */
   readonly IdleTimeoutMs: number
 }
 
@@ -131,34 +139,37 @@ export interface LocalApp {
 export interface IntentionRule {
   /** A service's name or `*`. */
   readonly Source: string
-  /** The datacenter that the callers are in; empty for callers of all. */
+  /** The source datacenter; empty for any datacenter. */
   readonly SourceDatacenter: string
   readonly Precedence: number
-  /** Matches the whole SPIFFE URI of callers that the rule is about. */
+  /** A regex for the full SPIFFE ID of the callers that the rule applies to. */
   readonly Principal: string
-  /** `allow` or `deny`; empty when `Permissions` decide about each request. */
+  /** `allow` or `deny`; empty if `Permissions` are evaluated per request. */
   readonly Action: string
-  /** The token that all requests need, whatever each permission asks for besides. Every permission that allows has one then. */
+  /**
+   * A JWT that every request must carry, in addition to what each permission requires. If set, every allow permission
+   * has a JWT requirement too.
+   */
   readonly JWT: JwtRequirement | null
   readonly Permissions: readonly IntentionPermission[]
 }
 
-/** A path of the application that is reachable without the mesh. */
+/** An HTTP path of the application that is reachable without mTLS. */
 export interface ExposedPath {
   readonly Path: string
   readonly ListenerPort: number
   readonly LocalPathPort: number
-  /** `http` or `http2`, as it is asked and passed on; `https` is asked without TLS, by HTTP/1.1, and passed on with it. */
+  /** `http` or `http2` applies to both sides. `https` accepts plaintext HTTP/1.1 and forwards it over TLS. */
   readonly Protocol: string
 }
 
-/** What the agent's checks of the application ask for. */
+/** A path exposed for the agent's health checks of the application. */
 export interface ExposedCheck extends ExposedPath {
-  /** Networks that may ask, such as `127.0.0.1/8`. */
+  /** The allowed source CIDRs, such as `127.0.0.1/8`. */
   readonly Callers: readonly string[]
 }
 
-/** One service that the application calls at a local address. */
+/** A service that the application reaches through a local listener. */
 export interface RulesetUpstream {
   /** The upstream's ID, such as `web` or `web?dc=dc1`. */
   readonly ID: string
@@ -167,36 +178,39 @@ export interface RulesetUpstream {
   readonly Listener: UpstreamListener
   readonly Protocol: string
   readonly Chain: CompiledDiscoveryChain
-  /** Resolver node of the chain → name of its cluster. */
+  /** Cluster name by resolver node of the chain. */
   readonly ClusterOfNode: Readonly<Record<string, string>>
-  /** For connections whose requests are not looked at: clusters by weight. The weights add up to about 100. */
+  /** Weighted clusters for L4 connections. The weights add up to about 100. */
   readonly Splits: readonly WeightedCluster[]
   readonly Limits: UpstreamLimits
-  /** What people said about this upstream, as they said it: health checks, JSON for Envoy. */
+  /** The opaque, user-supplied upstream configuration, such as passive health checks and escape-hatch overrides. */
   readonly Config: Readonly<Record<string, unknown>>
 }
 
-/** What happens with connections of the application that are redirected to its sidecar, by where they were to go. */
+/** Transparent proxy: routes the application's redirected connections by their original destination. */
 export interface TransparentRules {
-  /** Where they are redirected to, on the sidecar's own machine; 0 where none are. */
+  /** The local port that connections are redirected to; 0 if transparent proxy is off. */
   readonly Port: number
-  /** Whether what leads to nothing of the mesh is refused; else it goes on to where it was to go. */
+  /**
+   * Whether connections to addresses outside the mesh are refused. Otherwise they pass through to their original
+   * destination.
+   */
   readonly MeshOnly: boolean
   readonly Upstreams: readonly TransparentUpstream[]
   readonly Destinations: readonly TransparentDestination[]
 }
 
-/** A service that the application may call by addresses that stand for it. Each address is in one place only. */
+/** A service that the application can reach by virtual IP. Each address belongs to only one upstream. */
 export interface TransparentUpstream {
-  /** Without a listener of its own. */
+  /** Has no listener of its own. */
   readonly Upstream: RulesetUpstream
-  /** Those of the whole service. */
+  /** The service's virtual IPs. */
   readonly Addresses: readonly string[]
-  /** Those of single instances, which are called as they are. */
+  /** Addresses of individual instances, which are dialed directly. */
   readonly InstanceAddresses: readonly string[]
 }
 
-/** An address outside of the mesh that terminating gateways lead to. */
+/** An external address that is reached through terminating gateways. */
 export interface TransparentDestination {
   /** An IP address or a host name. */
   readonly Address: string
@@ -207,14 +221,14 @@ export interface TransparentDestination {
   readonly Target: RulesetTarget
 }
 
-/** What one sidecar may ask of an upstream at a time; 0 is no limit. */
+/** One sidecar's circuit breaker limits for an upstream; 0 means no limit. */
 export interface UpstreamLimits {
   readonly MaxConnections: number
   readonly MaxPendingRequests: number
   readonly MaxConcurrentRequests: number
 }
 
-/** Where the application reaches an upstream: an address and port, or the path of a Unix socket. */
+/** The local listener for an upstream: an address and port, or a Unix socket path. */
 export interface UpstreamListener {
   readonly Name: string
   readonly Address: string
@@ -229,28 +243,31 @@ export interface WeightedCluster {
   readonly Cluster: string
 }
 
-/** A target and what it fails over to, in order. */
+/** A primary target and its failover targets. */
 export interface RulesetCluster {
   readonly Name: string
   readonly ConnectTimeoutMs: number
-  /** The first that has a healthy endpoint is called. */
+  /** In failover order: the first target with a healthy endpoint is used. */
   readonly Targets: readonly RulesetTarget[]
 }
 
-/** A service or subset in one datacenter, with the endpoints that lead there. */
+/** A service or subset in one datacenter, with its endpoints. */
 export interface RulesetTarget {
-  /** The cluster's own name, or `failover-target~<i>~<name>` where there are several. */
+  /** The cluster's name, or `failover-target~<i>~<name>` if the cluster has several targets. */
   readonly Name: string
   readonly TargetID: string
   readonly Datacenter: string
   readonly SNI: string
-  /** The only identities that may answer; empty outside the mesh. */
+  /** The identities accepted in the server certificate; empty for a target outside the mesh. */
   readonly SpiffeIDs: readonly string[]
-  /** How it is reached: by its own address, or by the gateways of this or of its datacenter. */
+  /** The mesh gateway mode: direct, through the local gateways, or through the gateways of the target's datacenter. */
   readonly Gateway: 'none' | 'local' | 'remote'
   readonly ConnectTimeoutMs: number
   readonly Endpoints: readonly RulesetEndpoint[]
-  /** Whether the server does not know the endpoints yet. A proxy keeps those that it has, with their identities. */
+  /**
+   * Whether the server has not fetched the endpoints yet. A proxy then keeps its current endpoints and their
+   * identities.
+   */
   readonly Pending: boolean
 }
 
@@ -262,7 +279,7 @@ export interface RulesetEndpoint {
   readonly Weight: number
 }
 
-/** The complete configuration of one mesh gateway: which names in SNI lead where. It holds no key. */
+/** The complete configuration of one mesh gateway: where each SNI is routed. It contains no private key. */
 export interface MeshGatewayRuleset {
   readonly Kind: 'mesh-gateway'
   /** Empty for a gateway that is not registered yet. */
@@ -270,53 +287,55 @@ export interface MeshGatewayRuleset {
   /** The name of the gateway's own service. */
   readonly Service: string
   readonly Datacenter: string
-  /** The DNS domain of servers' names, `consul` unless configured. */
+  /** The DNS domain in the servers' names; `consul` by default. */
   readonly Domain: string
-  /** Empty while the datacenter has no mesh: then there are names of servers only. */
+  /** Empty until the datacenter's CA is initialized; only server names are routed until then. */
   readonly TrustDomain: string
-  /** Where the registration says that the gateway listens; empty, and port 0, for one that is not registered yet. */
+  /** The gateway's registered address and port; empty and 0 if it is not registered yet. */
   readonly Address: string
   readonly Port: number
-  /** All places at which a gateway listens that is configured by its registration alone. */
+  /** All bind addresses, for a gateway that is configured only by its registration. */
   readonly Binds: readonly GatewayBind[]
-  /** Whether the registration says that it carries what servers say to each other. The built-in gateway always does. */
+  /**
+   * Whether the registration enables server-to-server traffic (WAN federation). The built-in gateway always carries it.
+   */
   readonly ExposesServers: boolean
-  /** How long a connection may take to open; 0 leaves that to the data plane. */
+  /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   readonly AccessLogs: AccessLogs
-  /** What people said about this gateway, as they said it. */
+  /** The opaque, user-supplied proxy configuration. */
   readonly Config: Readonly<Record<string, unknown>>
-  /** Every server of the gateway's own datacenter. */
+  /** All servers in the local datacenter. */
   readonly Servers: readonly GatewayServer[]
-  /** Every service of the gateway's own datacenter, and every subset of one. */
+  /** All services and subsets in the local datacenter. */
   readonly Services: readonly GatewayService[]
   readonly OtherDatacenters: readonly GatewayDatacenter[]
 }
 
-/** One place at which a gateway listens. */
+/** One bind address of a gateway. */
 export interface GatewayBind {
   readonly Name: string
   readonly Address: string
   readonly Port: number
 }
 
-/** A server, by the name of its node. */
+/** A server, identified by its node name. */
 export interface GatewayServer {
   readonly Node: string
   readonly Address: string
   readonly Port: number
 }
 
-/** The sidecars of a service or subset, by the name that callers ask for. */
+/** The sidecars of a service or subset, and the SNI that selects them. */
 export interface GatewayService {
   readonly SNI: string
   readonly Endpoints: readonly RulesetEndpoint[]
 }
 
-/** The mesh gateways of another datacenter, at the addresses by which others reach them. */
+/** The mesh gateways of another datacenter, with their WAN addresses. */
 export interface GatewayDatacenter {
   readonly Name: string
   readonly Gateways: readonly RulesetEndpoint[]
-  /** Those of them that also carry the traffic between servers. */
+  /** The gateways that also carry server-to-server traffic. */
   readonly ServerGateways: readonly RulesetEndpoint[]
 }

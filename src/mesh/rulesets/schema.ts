@@ -1,7 +1,8 @@
 /**
- * The ruleset as it travels: bytes and JSON → typed values, refused as a whole when a part is missing or of another type.
+ * Wire schema of proxy configs, for msgpack and JSON. A config is rejected as a whole if a field is missing or has the
+ * wrong type.
  *
- * A proxy gets its ruleset from its own server only, and checks it all the same.
+ * A proxy receives its config only from its own server, but validates it anyway.
  */
 import { foldCase } from '#base'
 import {
@@ -49,7 +50,7 @@ function entries<T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> {
   }
 }
 
-/** One of a few words; the first is what a missing one means. */
+/** A string enum. The first value is the default. */
 function word<W extends string>(first: W, ...others: W[]): Kind<W> {
   const known = [first, ...others]
   const checked = (text: string): W => {
@@ -72,7 +73,7 @@ function word<W extends string>(first: W, ...others: W[]): Kind<W> {
   }
 }
 
-/** Numbers of which some are fractions: weights, milliseconds. */
+/** Floats, because weights and milliseconds can be fractional. */
 const number = float
 
 const Endpoint: Struct<ruleset.RulesetEndpoint> = struct('RulesetEndpoint', {
@@ -105,7 +106,7 @@ const UpstreamListener: Struct<ruleset.UpstreamListener> = struct('UpstreamListe
   SocketPath: string,
   SocketMode: string,
 })
-/** What people wrote has plain numbers here, so that it is the same after JSON. */
+/** Opaque user configuration uses plain numbers, so that it survives a JSON round trip unchanged. */
 const plainAny: Kind<unknown> = {
   ...any,
   write: (writer, value) => any.write(writer, any.fromJson(value, '', { unknownKeys: 'skip' })),
@@ -182,7 +183,7 @@ const Extension: Struct<ruleset.RulesetExtension> = struct('RulesetExtension', {
   Arguments: entries(plainAny),
   EnvoyVersion: string,
 })
-/** Sidecars of earlier releases apply each rule to callers of all datacenters. */
+/** Sidecars from earlier releases ignore a rule's source datacenter and apply it to all callers. */
 const PublicListener = withOlderForm(listener, {
   field: 'Rules',
   beside: 'RulesWithDatacenters',
@@ -220,7 +221,7 @@ const Leaf: Struct<ruleset.RulesetLeaf> = struct('RulesetLeaf', {
   ValidBefore: string,
 })
 
-/** What a sidecar is told. */
+/** Schema of a sidecar's proxy config. */
 export const SidecarRuleset: Struct<ruleset.SidecarRuleset> = struct('SidecarRuleset', {
   Kind: word('connect-proxy'),
   ProxyID: string,
@@ -261,7 +262,7 @@ const GatewayDatacenter: Struct<ruleset.GatewayDatacenter> = struct('GatewayData
   ServerGateways: items(Endpoint),
 })
 
-/** What a mesh gateway is told. */
+/** Schema of a mesh gateway's proxy config. */
 export const MeshGatewayRuleset: Struct<ruleset.MeshGatewayRuleset> = struct('MeshGatewayRuleset', {
   Kind: word('mesh-gateway'),
   ProxyID: string,

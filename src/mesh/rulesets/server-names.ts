@@ -1,14 +1,15 @@
 /**
- * Gateways tell services apart by TLS server name, and two services can have the same one: `Wiki` and `wiki`, or the service
- * `v1.wiki` and the subset `v1` of `wiki`. Envoy would reject the listener or the clusters of all services for that.
+ * Resolves SNI collisions on gateways. Two services can have the same TLS server name: `Wiki` and `wiki`, or the
+ * service `v1.wiki` and the subset `v1` of `wiki`. A duplicate would make Envoy reject the listener or the clusters of
+ * all services.
  */
 import { serverNameProblem } from '../entries/envoy/values.ts'
 
 /**
- * The targets that keep their server name. Names that Envoy rejects are left out. Of equal names, that of the service with the
- * shorter name stays: a subset or a port is in its service's namespace, and a new subset cannot be written over a service.
+ * Returns the targets with valid, unique server names. In a collision, the service with the shorter name wins: a subset
+ * or port belongs to its service's namespace, and a new subset cannot be written over a service.
  *
- * @param targets - of services with names of equal length, the first stays
+ * @param targets - if the service names have equal length, the first target wins
  */
 export function withDistinctServerNames<T extends { readonly SNI: string }>(
   targets: readonly T[],

@@ -1,9 +1,10 @@
 /**
- * What a transparent sidecar does with connections that the application makes without naming an upstream: virtual addresses lead to
- * services, addresses outside of the mesh to terminating gateways.
+ * Transparent proxy routing for connections that use no explicit upstream: virtual IPs route to services, and external
+ * addresses route to terminating gateways.
  *
- * An address leads to one place only, however it is spelled. The virtual IPs that this datacenter or an operator assigns come first,
- * so that no service takes the calls of another by claiming its address. Of two services with the same claim, the older one keeps it.
+ * Each address has one destination, however it is spelled. Virtual IPs assigned by this datacenter or by an operator
+ * take precedence, so that a service cannot hijack another's traffic by claiming its address. If two services claim the
+ * same address, the older one keeps it.
  */
 import { canonicalHost } from '#base'
 import type { VirtualUpstream } from '#codec'
@@ -14,22 +15,25 @@ import { isDialable } from './endpoints.ts'
 import type { TransparentDestination, TransparentRules, TransparentUpstream } from './ruleset.ts'
 import { hasChain, questionAbout, type UpstreamContext, type UpstreamQuestion } from './upstreams.ts'
 
-/** Where connections are redirected to unless somebody says otherwise. */
+/** The default port that outbound connections are redirected to. */
 const OUTBOUND_PORT_DEFAULT = 15_001
 const NS_PER_MS = 1e6
 
-/** What a sidecar may call without having named it. */
+/** A sidecar's implicit upstreams. */
 export interface TransparentInputs {
   readonly called: readonly VirtualUpstream[]
-  /** What buildUpstream() made of the virtualQuestion() about each of them, in their order. */
+  /** The result of buildUpstream() for the virtualQuestion() of each, in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
 }
 
-/** Whether connections of the application are redirected to its sidecar. */
+/** Whether the sidecar is in transparent proxy mode. */
 export const isTransparent = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy' | 'defaults'>): boolean =>
   (proxy.Proxy.Mode || defaults.Mode) === 'transparent'
 
-/** What is to be known of a service that may be called by its virtual address. What the registration says of it holds here too. */
+/**
+ * Returns the upstream query for a service that is reachable by virtual IP. Settings of a matching explicit upstream
+ * apply too.
+ */
 export function virtualQuestion(context: UpstreamContext, called: VirtualUpstream): UpstreamQuestion {
   const { Service, Port, Datacenter, MeshGateway } = called
   const named = context.proxy.Proxy.Upstreams?.find(
@@ -52,7 +56,7 @@ export function virtualQuestion(context: UpstreamContext, called: VirtualUpstrea
 
 const NONE: TransparentRules = { Port: 0, MeshOnly: false, Upstreams: [], Destinations: [] }
 
-/** What connections that name no upstream lead to. */
+/** Builds the routing rules for connections that use no explicit upstream. */
 export function transparentRules(
   context: UpstreamContext,
   inputs: TransparentInputs | undefined,
@@ -69,7 +73,7 @@ export function transparentRules(
   }
 }
 
-/** The upstreams whose clusters these rules need. */
+/** Returns the implicit upstreams inside the mesh, whose clusters the rules need. */
 export const calledInMesh = (inputs: TransparentInputs | undefined): readonly BuiltUpstream[] =>
   inputs
     ? pairsOf(inputs)
@@ -77,7 +81,10 @@ export const calledInMesh = (inputs: TransparentInputs | undefined): readonly Bu
         .map(({ built }) => built)
     : []
 
-/** All of the upstreams that these rules are made from: the same values for as long as nothing of that has changed. */
+/**
+ * Returns the memoization key for the rules: the values that they depend on, which stay identical until one of them
+ * changes.
+ */
 export const transparentPlaces = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
   upstreams.flatMap(({ upstream, clusters, addresses }, index) => {
     const { Address, Manual, Destination, DialedDirectly, CreateIndex } = called[index]!
@@ -90,7 +97,7 @@ interface Pair {
   readonly built: BuiltUpstream
 }
 
-/** Those that lead anywhere, and whose names Envoy accepts. */
+/** Returns the upstreams that have a cluster and whose names Envoy accepts. */
 const pairsOf = ({ called, upstreams }: TransparentInputs): Pair[] =>
   called.flatMap((each, index) => {
     const built = upstreams[index]
@@ -104,7 +111,7 @@ const isInMesh = ({ called }: Pair): boolean => called.Destination === null
 const oldestFirst = (pairs: readonly Pair[]): readonly Pair[] =>
   pairs.toSorted((a, b) => a.called.CreateIndex - b.called.CreateIndex)
 
-/** The virtual IPs that a service was assigned, and did not claim itself. */
+/** The virtual IPs assigned to a service, as opposed to those that its instances claim. */
 const assignedTo = ({ called }: Pair): readonly string[] =>
   [called.Address, ...(called.Manual ?? [])].filter(isDialable).map(canonicalHost)
 
@@ -141,7 +148,7 @@ function destinationsOf(
     for (const written of (Destination.Addresses ?? []).filter(isDialable)) {
       const Address = canonicalHost(written)
       const key = `${Address} ${Destination.Port}`
-      // The terminating gateway knows the address as it is written.
+      // The terminating gateway uses the address as written in the entry, not its canonical form.
       const SNI = destinationSni(trustDomain, Service, Datacenter, written)
       if (serverNameProblem(SNI) || names.has(SNI.toLowerCase())) continue
       names.add(SNI.toLowerCase())

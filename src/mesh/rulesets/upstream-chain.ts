@@ -1,8 +1,8 @@
 /**
- * The discovery chain of an upstream.
+ * Compiles the discovery chain of an upstream.
  *
- * Routers, splitters and resolvers are about a service as a whole. Whoever names a port is led to the instances that have it, and
- * nobody looks at what is sent there.
+ * Routers, splitters and resolvers apply to a service as a whole. An upstream with a named port bypasses them and is
+ * proxied at L4 to the instances that have that port.
  */
 import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
 import { compileChain } from '../chains/compile.ts'
@@ -17,12 +17,12 @@ const defaultsOf = (source: EntrySource): EntrySource => ({
   all: (kind) => (DEFAULTS.has(kind) ? source.all(kind) : []),
 })
 
-/** Begins the cluster name of a placeholder, so that it is no cluster of a valid chain. */
+/** Prefix of a placeholder's cluster name, so that it cannot collide with the cluster of a valid chain. */
 const INVALID = 'invalid'
 
 /**
- * Stands in for a chain that cannot be compiled. Its one cluster must be given no endpoints. A chain without any cluster would get
- * no route, and a gateway would send its requests to the next route that matches.
+ * Replaces a chain that cannot be compiled. Its single cluster must get no endpoints. A chain without a cluster would
+ * get no route, and a gateway would send its requests to the next matching route.
  */
 export const placeholderChain = (
   source: EntrySource,
@@ -32,7 +32,11 @@ export const placeholderChain = (
 /** Whether a chain is from placeholderChain(). */
 export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean => chain.CustomizationHash === INVALID
 
-/** The way to an upstream, as config entries say it. @throws CHAIN_INVALID, CHAIN_TOO_LARGE */
+/**
+ * Compiles an upstream's discovery chain from the config entries.
+ *
+ * @throws CHAIN_INVALID, CHAIN_TOO_LARGE
+ */
 export function upstreamChain(
   source: EntrySource,
   { chain, port }: Pick<UpstreamQuestion, 'chain' | 'port'>,

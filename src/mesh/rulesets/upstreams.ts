@@ -1,5 +1,6 @@
 /**
- * What a sidecar asks about its upstreams: one chain for each, with what the registration and the defaults override.
+ * Upstream queries of a sidecar: one discovery chain request per upstream, with the overrides from the registration and
+ * the defaults.
  */
 import type { CompiledDiscoveryChain, MsgpackValue, NodeService, ServiceConfigResponse, Upstream } from '#codec'
 import type { ChainRequest } from '../chains/context.ts'
@@ -14,30 +15,35 @@ export interface UpstreamQuestion {
   /** The key of its chain, such as `web` or `web?dc=dc1`. */
   readonly id: string
   readonly name: string
-  /** The name of one of its ports; empty for the service as a whole. */
+  /** A named port; empty for the service as a whole. */
   readonly port: string
-  /** Where its targets are, unless an entry says otherwise. */
+  /** The default datacenter for its targets. */
   readonly datacenter: string
   readonly chain: ChainRequest
   readonly listener: UpstreamListener
   readonly config: Config
-  /** Whether it is left out where config entries make no chain for it. Otherwise there is no ruleset then. */
+  /**
+   * Whether the upstream is skipped if its chain cannot be compiled. Otherwise the whole proxy config fails to build.
+   */
   readonly isOptional?: boolean
 }
 
-/** What the upstreams of a sidecar are read from. */
+/** The inputs that a proxy's upstream queries are derived from. */
 export interface UpstreamContext {
   readonly datacenter: string
   readonly trustDomain: string
   readonly proxy: NodeService
-  /** What the defaults say, resolved for this proxy. */
+  /** The defaults, merged for this proxy. */
   readonly defaults: ServiceConfigResponse
 }
 
-/** Where upstreams listen when the registration does not say: for the application alone. */
+/** Upstream listeners bind to loopback by default, so that only the application can use them. */
 const BIND_ADDRESS_DEFAULT = '127.0.0.1'
 
-/** The upstreams of a registration. Prepared queries and services of peers have no chain here and are left out. */
+/**
+ * Returns the queries for a registration's upstreams. Skips prepared queries and peered services, which have no chain
+ * here.
+ */
 export function upstreamQuestions(context: UpstreamContext): UpstreamQuestion[] {
   return (context.proxy.Proxy.Upstreams ?? []).filter(hasChain).map((upstream) => {
     const datacenter = upstream.Datacenter || context.datacenter
@@ -47,7 +53,7 @@ export function upstreamQuestions(context: UpstreamContext): UpstreamQuestion[] 
   })
 }
 
-/** Where the application reaches an upstream of the registration. */
+/** Returns the local listener of a registered upstream. */
 export function listenerOf(id: string, upstream: ReturnType<typeof Upstream.of>): UpstreamListener {
   const { LocalBindPort: Port, LocalBindSocketPath: SocketPath, LocalBindSocketMode: SocketMode } = upstream
   const Address = upstream.LocalBindAddress || BIND_ADDRESS_DEFAULT
@@ -55,9 +61,9 @@ export function listenerOf(id: string, upstream: ReturnType<typeof Upstream.of>)
 }
 
 /**
- * What is to be known of a service that a proxy calls.
+ * Returns the upstream query for a destination service.
  *
- * @param own - what the registration says of it, where it does
+ * @param own - the upstream's settings in the registration, if any
  */
 export function questionAbout(
   context: UpstreamContext,
@@ -84,7 +90,7 @@ export function questionAbout(
   }
 }
 
-/** Whether an upstream is a service of a datacenter: prepared queries and services of peers have no chain. */
+/** Whether an upstream has a discovery chain. Prepared queries and peered services do not. */
 export function hasChain({ DestinationType, DestinationPeer }: ReturnType<typeof Upstream.of>): boolean {
   return DestinationType !== 'prepared_query' && DestinationPeer === ''
 }
@@ -95,13 +101,13 @@ function centralConfig({ defaults }: UpstreamContext, service: string): Config {
   return (found(service) ?? found('*'))?.Config ?? {}
 }
 
-/** Text under a key of people's configuration; empty when there is none. */
+/** Reads a string from an opaque configuration; empty if there is none. */
 export function textOf(config: Config, key: string): string {
   const value = config[key]
   return typeof value === 'string' ? value : ''
 }
 
-/** A number under a key of people's configuration; 0 when there is none. Text is read too. */
+/** Reads a number or numeric string from an opaque configuration; 0 if there is none. */
 export function numberOf(config: Config, key: string): number {
   const value = config[key]
   const number = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint' ? Number(value) : 0
@@ -115,7 +121,7 @@ function gatewayMode(config: Config): string {
   return typeof mode === 'string' ? mode : ''
 }
 
-/** The datacenters whose gateways a proxy of `datacenter` needs for a chain. */
+/** Returns the datacenters whose mesh gateways a proxy in `datacenter` needs for a chain. */
 export function gatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: string): string[] {
   const needed = new Set<string>()
   for (const target of Object.values(chain.Targets ?? {})) {

@@ -1,5 +1,5 @@
 /**
- * What Envoy would reject in the entries of ingress, terminating and API gateways.
+ * Finds values that Envoy would reject in ingress, terminating and API gateway entries.
  */
 import { foldCase } from '#base'
 import type { ApiGateway, IngressGateway, IngressListener, TcpRoute, TerminatingGateway } from '#codec'
@@ -19,7 +19,7 @@ import {
 
 const MAX_DOMAIN_CHARACTERS = 260
 
-/** Checks a domain of a virtual host, which may have a port, and a wildcard at its start or its end. */
+/** Validates a virtual host domain, which may have a port and a leading or trailing wildcard. */
 export function domainProblem(domain: string): string | undefined {
   const isValid = /^\*?[\w.:[\]-]*$|^[\w.-]+\*$/.test(domain) && domain.length <= MAX_DOMAIN_CHARACTERS
   return isValid ? required(domain) : `is not a valid host: ${JSON.stringify(domain)}`
@@ -30,7 +30,7 @@ function* tlsProblems(name: string, min: string, max: string, suites: readonly s
   yield* field(`${name}.CipherSuites`, cipherSuitesProblem(suites))
 }
 
-/** Names of services are compared without case, as in the catalog. */
+/** Service names are compared case-insensitively, as in the catalog. */
 function* linkProblems(services: readonly (readonly [string, { Name: string }])[], check: EntryCheck): Problems {
   const seen = new Map<string, string>()
   for (const [at, { Name }] of services) {
@@ -82,7 +82,7 @@ export function* terminatingProblems({ Services }: TerminatingGateway, check: En
   const services = items('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {
-    // This name is only sent, so it may be the wildcard name of a certificate.
+    // The SNI is only sent, never matched, so it may be a certificate's wildcard name.
     yield* field(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
     for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
       yield* field(`${at}.${file}`, controlCharacterProblem(service[file]))

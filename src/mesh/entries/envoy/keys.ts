@@ -1,5 +1,6 @@
 /**
- * What Envoy would reject in JWT providers and certificates. Files are on the proxy's machine, so only Envoy can check them.
+ * Finds values that Envoy would reject in JWT providers and certificates. Files are on the proxy's host, so only Envoy
+ * can check them.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { FileSystemCertificate, InlineCertificate, JwtProvider } from '#codec'
@@ -11,7 +12,7 @@ type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote'
 const MIN_RSA_BITS = 2048
 const CURVES: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1'])
 
-/** The certificates of a PEM text; none if one of them is malformed. */
+/** Parses the certificates in a PEM string; returns none if any is malformed. */
 function certificatesOf(pem: string): X509Certificate[] {
   try {
     return pem
@@ -30,18 +31,18 @@ function isServableKey({ asymmetricKeyType: type, asymmetricKeyDetails: details 
 
 export function* inlineCertificateProblems({ Certificate, PrivateKey }: InlineCertificate): Problems {
   const [leaf] = certificatesOf(Certificate)
-  if (!leaf) return yield 'Certificate is not a chain of X.509 certificates in PEM'
+  if (!leaf) return yield 'Certificate is not a PEM-encoded X.509 certificate chain'
   try {
     if (!isServableKey(leaf.publicKey)) {
       yield `Certificate must have an RSA key of ${MIN_RSA_BITS} bits or more, or an ECDSA key on P-256, P-384 or P-521`
     }
-    if (!leaf.checkPrivateKey(createPrivateKey(PrivateKey))) yield 'PrivateKey is not the key of Certificate'
+    if (!leaf.checkPrivateKey(createPrivateKey(PrivateKey))) yield 'PrivateKey does not match Certificate'
   } catch {
-    yield 'PrivateKey or the key of Certificate cannot be parsed'
+    yield 'PrivateKey or the public key of Certificate cannot be parsed'
   }
 }
 
-/** Empty paths are valid, as in Consul: gateways leave such a certificate out. */
+/** Empty paths are valid, as in Consul: gateways skip such a certificate. */
 export function* fileCertificateProblems(entry: FileSystemCertificate): Problems {
   for (const name of ['Certificate', 'PrivateKey'] as const) {
     yield* field(name, controlCharacterProblem(entry[name]))
@@ -64,14 +65,14 @@ export function* jwtProviderProblems(entry: JwtProvider): Problems {
   yield* field('CacheConfig.Size', uint32Problem(entry.CacheConfig?.Size ?? 0))
 }
 
-/** Envoy skips the keys that it cannot use, and rejects a set in which none is left. */
+/** Envoy skips unusable keys, and rejects a key set that has no usable key. */
 function keySetProblem(base64: string): string | undefined {
   try {
     const { keys }: { keys?: unknown } = JSON.parse(Buffer.from(base64, 'base64').toString('utf8'))
     if (Array.isArray(keys) && keys.some(isUsableJwk)) return undefined
     return 'has no key that Envoy can verify tokens with'
   } catch {
-    return 'is not a JSON Web Key Set in base64'
+    return 'is not a base64-encoded JSON Web Key Set'
   }
 }
 
@@ -115,7 +116,7 @@ const HTTP_URI = /^https?:\/\/(?:[\w.~%:!$&'()*+,;=-]+@)?(?:[\w.-]+|\[[\da-f:.]+
 
 function uriProblem(uri: string): string | undefined {
   const url = HTTP_URI.test(uri) ? URL.parse(uri) : null
-  // The URI is not quoted: it may hold credentials.
+  // The message omits the URI because it may contain credentials.
   if (url === null || addressProblem(url.hostname.replace(/^\[|\]$/g, ''))) {
     return 'is not a valid http or https URL'
   }

@@ -1,18 +1,18 @@
 /**
- * Rejects only the problems that a write adds. An entry or a registration of an earlier release can then be written again,
- * and edited in another place: adding a deny must not depend on repairing another source's pattern first.
+ * Rejects only the problems that a write introduces, so that an entry or registration stored by an earlier release can
+ * still be rewritten and edited. For example, adding a deny must not require fixing another source's regex first.
  */
 import type { ConfigEntry } from '#codec'
 import { envoyProblems } from './problems.ts'
 import { type ProxyRegistration, registrationProblems } from './proxies.ts'
 
-/** The parts of a problem's text that an edit elsewhere may change: the index in a list, and the port of a listener. */
+/** The parts of a problem message that an unrelated edit can change: list indexes and listener ports. */
 const POSITIONS = /\[\d+\]|\bport \d+/g
 
 /**
- * The first problem that was not there before, or not as often.
+ * Returns the first problem that is new or occurs more often than before.
  *
- * @param before - is called only if there is a problem now
+ * @param before - called only if there is a problem now
  */
 export function firstNewProblem(now: Iterable<string>, before: () => Iterable<string>): string | undefined {
   let known: Map<string, string[]> | undefined
@@ -23,7 +23,7 @@ export function firstNewProblem(now: Iterable<string>, before: () => Iterable<st
   return undefined
 }
 
-/** Why Envoy would reject a normalised entry, unless the entry that it replaces has the same problem. */
+/** Returns why Envoy would reject a normalized entry, ignoring problems that the previous version also had. */
 export const newEnvoyProblem = (
   entry: ConfigEntry,
   before: ConfigEntry | undefined,
@@ -31,7 +31,7 @@ export const newEnvoyProblem = (
 ): string | undefined =>
   firstNewProblem(envoyProblems(entry, datacenter), () => (before ? envoyProblems(before, datacenter) : []))
 
-/** Why Envoy would reject the registration of a proxy, unless the one that it replaces has the same problem. */
+/** Returns why Envoy would reject a proxy registration, ignoring problems that the previous version also had. */
 export const newRegistrationProblem = (
   service: ProxyRegistration,
   before: ProxyRegistration | undefined,

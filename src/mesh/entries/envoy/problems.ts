@@ -1,9 +1,9 @@
 /**
- * What Envoy would reject in a config entry. Envoy accepts or rejects a listener or a route table as a whole, so one such
- * value would stop the updates of every service that shares it.
+ * Finds values in a config entry that Envoy would reject (NACK). Envoy accepts or rejects a listener or route
+ * configuration as a whole, so one invalid value would block updates for every service that shares it.
  *
- * Earlier releases stored such entries. Only writes by clients are checked (new-problems.ts), never loading, restoring
- * or replicating.
+ * Earlier releases stored such entries, so only client writes are validated (new-problems.ts), never loading, snapshot
+ * restore or replication.
  */
 import type { ConfigEntry } from '#codec'
 import { apiGatewayProblems, ingressProblems, tcpRouteProblems, terminatingProblems } from './gateways.ts'
@@ -12,7 +12,7 @@ import { meshProblems, proxyDefaultsProblems, serviceDefaultsProblems } from './
 import { httpRouteProblems, intentionProblems, resolverProblems, routerProblems, splitterProblems } from './routing.ts'
 import { EntryCheck } from './values.ts'
 
-/** The problems of a normalised entry, each with its field and the reason. */
+/** Lists the problems of a normalized entry. Each names the field and the reason. */
 export function envoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
   const check = new EntryCheck(datacenter)
   switch (entry.Kind) {

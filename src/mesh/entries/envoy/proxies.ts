@@ -1,8 +1,9 @@
 /**
- * What Envoy would reject in the settings of a proxy, whether they come from its registration or from service-defaults,
- * proxy-defaults and mesh.
+ * Finds values that Envoy would reject in proxy settings, whether they come from the registration or from
+ * service-defaults, proxy-defaults and mesh.
  *
- * Escape-hatch overrides (`envoy_*_json`) are not checked: only Envoy can judge them, and they affect one proxy.
+ * Escape-hatch overrides (`envoy_*_json`) are not checked: only Envoy can validate them, and they affect a single
+ * proxy.
  */
 import { canonicalHost, parseNanoseconds } from '#base'
 import type { AccessLogs, Mesh, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
@@ -25,13 +26,13 @@ import {
 } from './values.ts'
 
 const MAX_PORT = 65_535
-/** `sun_path` has 108 bytes, with the terminating zero. */
+/** `sun_path` is 108 bytes, including the terminating NUL. */
 const MAX_SOCKET_PATH_BYTES = 107
 const NO_MINIMUM = -MAX_DURATION_MS
 
 type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
 
-/** By key without case and underscores. Negative values are valid where they turn a timeout or a limit off. */
+/** Keyed by lower-case name without underscores. Negative values are valid where they disable a timeout or limit. */
 const PROXY_BOUNDS: Bounds = {
   bindport: [0, MAX_PORT],
   connecttimeoutms: [0, MAX_DURATION_MS],
@@ -52,7 +53,7 @@ const HEALTH_BOUNDS: Bounds = {
   enforcingconsecutive5xx: [0, 100],
 }
 
-/** The members of a typed or an opaque configuration: the key without case and underscores, the field name, the value. */
+/** Lists the members of a typed or opaque configuration as [lower-case key without underscores, field name, value]. */
 function members(name: string, config: unknown): (readonly [string, string, unknown])[] {
   if (typeof config !== 'object' || config === null) return []
   return Object.entries(config).map(([key, value]) => [
@@ -66,7 +67,7 @@ function* numberProblems(name: string, config: unknown, bounds: Bounds): Problem
   for (const [key, at, value] of members(name, config)) {
     const bound = Object.hasOwn(bounds, key) ? bounds[key] : undefined
     const number = ['string', 'number', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN
-    // Proxies ignore what is no number.
+    // Proxies ignore non-numeric values.
     if (bound === undefined || Number.isNaN(number)) continue
     yield* field(at, rangeProblem(number, ...bound), Number.isInteger(number) ? undefined : 'must be a whole number')
   }
@@ -76,7 +77,7 @@ function* numberProblems(name: string, config: unknown, bounds: Bounds): Problem
 export const upstreamLimitProblems = (name: string, limits: unknown): Problems =>
   numberProblems(name, limits, LIMIT_BOUNDS)
 
-/** Checks the timeout, limits and passive health check of an upstream, in either spelling. */
+/** Checks an upstream's timeout, limits and passive health check, in CamelCase or snake_case. */
 function* upstreamConfigProblems(name: string, config: unknown): Problems {
   yield* numberProblems(name, config, UPSTREAM_BOUNDS)
   for (const [key, at, value] of members(name, config)) {
@@ -178,7 +179,9 @@ export function* meshProblems({ TLS }: Mesh): Problems {
 /** The fields of a registration that configure a proxy. */
 export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'>
 
-/** What Envoy would reject in the registration of a sidecar or a gateway. Other services have no such problems. */
+/**
+ * Finds values that Envoy would reject in a sidecar or gateway registration. Other kinds of service are not checked.
+ */
 export function* registrationProblems(service: ProxyRegistration, datacenter: string): Problems {
   if (service.Kind === '') return
   yield* field('Port', portProblem(service.Port, { optional: true }))
@@ -204,7 +207,7 @@ export function* registrationProblems(service: ProxyRegistration, datacenter: st
     const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = upstream
     if (LocalBindSocketPath === '' && LocalBindPort === 0) continue
     const bind = LocalBindSocketPath || `${canonicalHost(LocalBindAddress || '127.0.0.1')}:${LocalBindPort}`
-    if (binds.has(bind)) yield `${at} listens on ${JSON.stringify(bind)}, as another upstream does`
+    if (binds.has(bind)) yield `${at} listens on ${JSON.stringify(bind)}, which another upstream already uses`
     binds.add(bind)
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What Envoy would reject in intentions, routers, splitters, resolvers and HTTP routes.
+ * Finds values that Envoy would reject in intentions, routers, splitters, resolvers and HTTP routes.
  */
 import type {
   HttpPermission,
@@ -29,9 +29,9 @@ import {
 } from './values.ts'
 
 const MAX_QUERY_NAME_BYTES = 1024
-/** Envoy's default for the smallest ring, and its default and limit for the largest. */
+/** Envoy's default minimum ring size, and its default (and highest allowed) maximum ring size. */
 const RING_SIZE = { min: 1024, max: 8_388_608 }
-/** Envoy draws this many endpoints for every request, so a large count stalls the proxies of all callers. */
+/** Envoy samples this many endpoints for every request, so a large count stalls the proxies of all callers. */
 const MAX_CHOICE_COUNT = 10_000
 
 export function* intentionProblems(entry: ServiceIntentions, check: EntryCheck): Problems {

@@ -1,5 +1,5 @@
 /**
- * Checks of values that several kinds of entries and proxy registrations share. Each yields `<field> <reason>`.
+ * Value checks shared by several config entry kinds and by proxy registrations. Each yields `<field> <reason>`.
  */
 import { formatDuration, ipToBytes, type Nanoseconds } from '#base'
 import { FilterWork, type HeaderModifiers } from '#codec'
@@ -15,23 +15,23 @@ import {
 } from '../field-checks.ts'
 import { disclosureProblem, formatStringProblem } from '../format-string.ts'
 
-/** Problems, each as a sentence that names the field. */
+/** Validation messages, each starting with the field name. */
 export type Problems = Generator<string>
 
 export const MAX_UINT32 = 2 ** 32 - 1
 /** Envoy rejects durations of about 292 years and more. */
 export const MAX_DURATION_MS = 9e12
 const NS_PER_MS = 1e6
-/** Envoy's limit for the headers that one route, virtual host or weighted cluster adds. */
+/** Envoy's limit on the number of headers that one route, virtual host or weighted cluster adds. */
 const MAX_ADDED_HEADERS = 1000
 const MAX_SNI_BYTES = 255
-/** Work on all patterns of one entry: enough for some ten thousand ordinary ones. */
+/** Budget for checking all regexes of one entry: enough for about ten thousand typical patterns. */
 const MAX_PATTERN_STEPS = 20_000_000
 const MAX_SHOWN_CHARACTERS = 100
-/** Every trust domain has this length. */
+/** Placeholder for length checks; all trust domains have the same length. */
 export const SOME_TRUST_DOMAIN = '00000000-0000-0000-0000-000000000000.consul'
 
-/** State of the check of one entry. */
+/** State for the validation of one entry. */
 export class EntryCheck {
   readonly datacenter: string
   readonly #work = new FilterWork(MAX_PATTERN_STEPS)
@@ -41,7 +41,7 @@ export class EntryCheck {
     this.datacenter = datacenter
   }
 
-  /** Checks a pattern; an empty one is not set. */
+  /** Checks a regex. An empty pattern means that the field is not set. */
   *regex(name: string, pattern: string): Problems {
     if (pattern === '') return
     if (!this.#patterns.has(pattern)) this.#patterns.set(pattern, regexProblem(pattern, this.#work))
@@ -54,13 +54,13 @@ export class EntryCheck {
   }
 }
 
-/** Yields the first of the problems of a field, if it has any. */
+/** Yields the field's first problem, if there is one. */
 export function* field(name: string, ...problems: readonly (string | undefined)[]): Problems {
   const problem = problems.find((each) => each !== undefined)
   if (problem !== undefined) yield `${name} ${problem}`
 }
 
-/** The items of a list that are set, each with its field name. */
+/** Pairs each non-null item of a list with its field name. */
 export function items<T>(name: string, list: readonly (T | null)[] | null | undefined): (readonly [string, T])[] {
   return (list ?? []).flatMap((item, index) => (item === null ? [] : [[`${name}[${index}]`, item] as const]))
 }
@@ -68,22 +68,22 @@ export function items<T>(name: string, list: readonly (T | null)[] | null | unde
 export const required = (text: string): string | undefined => (text === '' ? 'is required' : undefined)
 export const uint32Problem = (value: number): string | undefined => rangeProblem(value, 0, MAX_UINT32)
 
-/** Checks a duration, where 0 means that none is set. Envoy counts whole milliseconds. */
+/** Checks a duration; 0 means not set. Envoy uses whole milliseconds. */
 export function durationProblem(duration: Nanoseconds): string | undefined {
   const ms = Number(duration) / NS_PER_MS
   if (ms === 0 || (ms >= 1 && ms <= MAX_DURATION_MS)) return undefined
   return `must be from 1ms to ${MAX_DURATION_MS / 3_600_000}h, not ${formatDuration(duration)}`
 }
 
-/** Checks a TLS server name that Envoy sends or matches a filter chain by. */
+/** Checks a TLS server name (SNI) that Envoy sends or uses in a filter chain match. */
 export function serverNameProblem(name: string): string | undefined {
   if (name.includes('*')) return 'must not contain "*"'
   const bytes = Buffer.byteLength(name)
-  if (bytes > MAX_SNI_BYTES) return `makes a TLS server name of ${bytes} bytes, and the limit is ${MAX_SNI_BYTES}`
+  if (bytes > MAX_SNI_BYTES) return `results in a TLS server name of ${bytes} bytes; the limit is ${MAX_SNI_BYTES}`
   return controlCharacterProblem(name)
 }
 
-/** Checks that a service can be part of the mesh, where its name becomes a TLS server name. */
+/** Checks that a service name is usable in the mesh, where it becomes part of an SNI. */
 export const serviceNameProblem = (service: string, datacenter: string, subset = ''): string | undefined =>
   serverNameProblem(serviceSni(SOME_TRUST_DOMAIN, { service, subset, datacenter }))
 
@@ -107,7 +107,7 @@ export function* headerChangeProblems(name: string, changes: HeaderModifiers | n
   yield* addedHeaderCountProblems(name, [changes])
 }
 
-/** Checks how many headers some modifiers add together. */
+/** Checks the total number of headers that the modifiers add. */
 export function* addedHeaderCountProblems(name: string, all: readonly HeaderModifiers[]): Problems {
   const count = all.flatMap((each) => [...Object.keys(each.Add ?? {}), ...Object.keys(each.Set ?? {})]).length
   if (count > MAX_ADDED_HEADERS) yield `${name} must add and set ${MAX_ADDED_HEADERS} headers or fewer`
@@ -122,10 +122,13 @@ export function* bothHeaderProblems(
   yield* headerChangeProblems(`${name}.ResponseHeaders`, changes.ResponseHeaders)
 }
 
-/** TLS 1.2 suites that OpenSSL has and Envoy lacks. */
+/** TLS 1.2 cipher suites that OpenSSL supports and Envoy does not. */
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 
-/** Checks that Envoy has one of some suites. It ignores the others, or gets the list as it is if it has OpenSSL's names. */
+/**
+ * Checks that Envoy supports at least one of the cipher suites; the others are ignored. A list that uses OpenSSL names
+ * is passed to Envoy unchanged, so all of its suites must be supported.
+ */
 export function cipherSuitesProblem(suites: readonly string[] | null): string | undefined {
   const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
   const names = suites ?? []
