@@ -1,9 +1,9 @@
 /**
- * Makes certificate authorities and the certificates that servers, gateways and clients show each other.
+ * Creates CAs and the TLS certificates of servers, gateways and clients.
  *
- * The shapes are those of `consul tls ca create` and `consul tls cert create`, so that certificates of either tool work
- * in one federation: P-256 keys, SHA-256 key identifiers, a CA for 1825 days, leafs for client and server use. Keys are
- * returned as text and never stored, logged or put into errors here.
+ * The certificates match those of `consul tls ca create` and `consul tls cert create`, so that both tools can be used
+ * in one federation: P-256 keys, SHA-256 key identifiers, a CA valid for 1825 days, and leaf certificates for client
+ * and server authentication. Keys are returned as text and are never stored, logged or included in errors here.
  *
  * Source: RFC 5280 §4; docs/protocol/rpc.md §2 (names that servers need).
  */
@@ -24,13 +24,13 @@ import {
 import { x509Error } from './x509-errors.ts'
 import { certificateNames, certificatesFromPem, privateKeyFromPem } from './x509-read.ts'
 
-/** Days a CA is valid when nothing else is asked for. */
+/** Default validity of a CA, in days. */
 export const CA_DAYS_DEFAULT = 1825
-/** Days a certificate is valid when nothing else is asked for. */
+/** Default validity of a certificate, in days. */
 export const CERTIFICATE_DAYS_DEFAULT = 365
 const MAX_DAYS = 365 * 200
 const DAY_MS = 86_400_000
-/** A certificate made on a machine whose clock is a little ahead must be usable on the others at once. */
+/** Certificates are backdated to tolerate clock skew between the issuing machine and the others. */
 const BACKDATE_MS = 60_000
 
 /** Key usage bits as RFC 5280 §4.2.1.3 numbers them, first bit first. */
@@ -39,15 +39,15 @@ const KEY_USAGE = { ca: Buffer.from([0b1000_0110]), leaf: Buffer.from([0b1010_00
 /** A certificate and its private key as PEM. */
 export interface PemPair {
   readonly certPem: string
-  /** SEC 1 or PKCS #8 text. A secret: files that hold it are 0600. */
+  /** SEC 1 or PKCS #8 text. A secret: key files have mode 0600. */
   readonly keyPem: string
 }
 
-/** What a new CA is called, how long it is valid, and for which names it may sign. */
+/** Options for a new CA: its name, validity and name constraints. */
 export interface CertificateAuthorityOptions {
   readonly commonName?: string
   readonly days?: number
-  /** The DNS domain (`consul`): what the CA may sign for when `nameConstraint` is on. */
+  /** The DNS domain (`consul`) that the CA is restricted to if `nameConstraint` is set. */
   readonly domain?: string
   /** Adds the URI name `spiffe://<clusterId>.consul`. */
   readonly clusterId?: string
@@ -56,7 +56,7 @@ export interface CertificateAuthorityOptions {
   readonly additionalNameConstraints?: readonly string[]
 }
 
-/** Who signs a new certificate, for which names it is, and for how long. */
+/** Options for a new certificate: its issuer, names and validity. */
 export interface CertificateOptions {
   readonly ca: PemPair
   readonly commonName: string
@@ -68,7 +68,7 @@ export interface CertificateOptions {
   readonly clientAuth?: boolean
 }
 
-/** Where time and chance come from; the process's own unless a test says otherwise. */
+/** The clock and the random source. Tests can override the system defaults. */
 export interface IssuingEnvironment {
   readonly clock?: Clock
   readonly random?: Random
@@ -102,9 +102,9 @@ function nameConstraints(options: CertificateAuthorityOptions): Buffer | undefin
 }
 
 /**
- * A new self-signed certificate authority with a P-256 key.
+ * Creates a self-signed CA with a new P-256 key.
  *
- * @throws X509_BAD_ARGUMENT for days or names that cannot be in a certificate
+ * @throws X509_BAD_ARGUMENT for an invalid validity period or name
  */
 export function createCertificateAuthority(
   options: CertificateAuthorityOptions = {},
@@ -147,7 +147,7 @@ function issuerFrom(ca: PemPair): Issuer {
 }
 
 /**
- * A certificate with a new P-256 key, signed by `ca` (whose key may be EC or RSA).
+ * Creates a certificate with a new P-256 key, signed by `ca` (whose key may be EC or RSA).
  *
  * @throws X509_BAD_ARGUMENT, X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_BAD_KEY, X509_KEY_MISMATCH, X509_NOT_A_CA
  */

@@ -1,8 +1,8 @@
 /**
- * Accessors of the access control tables: what a ReadTx shows of them, what a WriteTx does with them.
+ * Read (ReadTx) and write (WriteTx) accessors for the ACL tables.
  *
- * Names of policies, roles and auth methods are unique whatever their case, over several servers too: who takes a name touches its
- * guard. Whether an object is valid is decided by its operations.
+ * Names of policies, roles and auth methods are unique, ignoring case. To enforce this across servers, a write that
+ * takes a name touches that name's guard key. Objects are validated by the RPC handlers, not here.
  */
 import { foldCase } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
@@ -26,7 +26,7 @@ interface Source {
   see(topic: Topic): void
 }
 
-/** Lists are sorted by accessor. */
+/** Lists are sorted by accessor ID. */
 export interface AclTokensReader {
   get(accessor: string): ACLToken | undefined
   bySecret(secret: string): ACLToken | undefined
@@ -36,14 +36,14 @@ export interface AclTokensReader {
   ofAuthMethod(name: string): readonly ACLToken[]
 }
 
-/** Lists are sorted by ID; names are compared without regard to case. */
+/** Lists are sorted by ID. Names are case-insensitive. */
 export interface AclPoliciesReader {
   get(id: string): ACLPolicy | undefined
   byName(name: string): ACLPolicy | undefined
   all(): readonly ACLPolicy[]
 }
 
-/** Names are compared without regard to case. */
+/** Names are case-insensitive. */
 export interface AclRolesReader {
   get(id: string): ACLRole | undefined
   byName(name: string): ACLRole | undefined
@@ -53,8 +53,8 @@ export interface AclRolesReader {
 
 export interface AclAuthMethodsReader {
   /**
-   * The method of that name, whatever its case. Where an earlier release made several that differ in case only, each is
-   * found by its own spelling alone.
+   * Looks up an auth method, ignoring case. If an earlier release created several that differ only in case, each is
+   * found only by its exact name.
    */
   get(name: string): ACLAuthMethod | undefined
   all(): readonly ACLAuthMethod[]
@@ -79,9 +79,12 @@ export interface AclReads {
 /** Puts and deletes return whether anything changed. */
 export interface AclWrites {
   putAclToken(token: ACLToken): boolean
-  /** Keeps two servers from giving one secret to two tokens at a time. Called before the token is put. */
+  /** Prevents two servers from concurrently giving the same secret to two tokens. Call it before putting the token. */
   claimAclSecret(secret: string): void
-  /** Makes the commit fail where another server has put a local token since. Works only while another primary is offered. */
+  /**
+   * Makes the commit fail if another server has written a local token since the read. Effective only while a new
+   * primary is awaiting confirmation.
+   */
   relyOnLocalTokens(): void
   deleteAclToken(accessor: string): boolean
   putAclPolicy(policy: ACLPolicy): boolean
@@ -89,11 +92,11 @@ export interface AclWrites {
   putAclRole(role: ACLRole): boolean
   deleteAclRole(id: string): boolean
   putAclAuthMethod(method: ACLAuthMethod): boolean
-  /** Deletes its binding rules with it, in several transactions where one cannot hold them all. */
+  /** Also deletes the method's binding rules, in several transactions if necessary. */
   deleteAclAuthMethod(name: string): boolean
   putAclBindingRule(rule: ACLBindingRule): boolean
   deleteAclBindingRule(id: string): boolean
-  /** Records a bootstrap in this transaction; after a reset, another one. */
+  /** Records an ACL bootstrap in this transaction, including a repeat after a reset. */
   putAclBootstrap(): boolean
 }
 
@@ -110,15 +113,15 @@ export function aclReads(source: Source): AclReads {
     source.see(table.bucketTopic(index, value))
     return table.bucket(index, value)?.map((row) => row.value) ?? []
   }
-  /** The one record under a unique value: a point read, as by its key. */
+  /** Reads the single record with a unique index value, tracked as a point read by key. */
   const only = <T extends object>(table: Table<T>, index: string, value: string): T | undefined => {
     source.see(table.bucketTopic(index, value))
     const [found] = table.bucket(index, value) ?? []
     return found && one(table, found.key)
   }
   /**
-   * A secondary has two policies or roles of a name while one from the primary takes the place of the other. The later one stays:
-   * a token that is linked to the earlier one would lose what that denies.
+   * While a replicated policy or role replaces a local one, a secondary has two with the same name. Return the newer
+   * one, which will remain: a token linked to the older one would lose its deny rules.
    */
   const latestNamed = <T extends { readonly CreateIndex: number }>(table: Table<T>, name: string): T | undefined => {
     source.see(table.bucketTopic('name', foldCase(name)))
@@ -164,14 +167,14 @@ export function aclReads(source: Source): AclReads {
   }
 }
 
-/** A rule that outlived its auth method would count for the next method of that name. */
+/** A binding rule that outlived its auth method would apply to the next method with that name. */
 const rulesGuard = (method: string): string => `binding-rules:${method}`
 
-/** The decision to follow a primary goes by the list of all local tokens, and a list is no condition of a commit. */
+/** Switching to a new primary depends on the list of all local tokens, and a list cannot be a commit condition. */
 const LOCAL_TOKENS_GUARD = 'local-tokens'
 
 export function aclWrites(plan: Plan): AclWrites {
-  /** Two servers cannot give one name to two objects at a time. */
+  /** Prevents two servers from concurrently giving the same name to two objects. */
   const putNamed = <T extends { readonly Name: string }>(table: Table<T>, key: string, record: T): boolean => {
     const old = table.get(key)?.value.Name
     if (old === undefined || foldCase(old) !== foldCase(record.Name)) {

@@ -1,9 +1,8 @@
 /**
- * The tables of access control: tokens, policies, roles, auth methods, binding rules, and what is remembered of the
- * bootstrap.
+ * Declares the ACL tables: tokens, policies, roles, auth methods, binding rules and the bootstrap record.
  *
- * Tokens stand under their accessor; the secret is an index only, so that no key of the store and no name of a topic
- * that leaves this folder holds it.
+ * Tokens are keyed by accessor ID. The secret is only an in-memory index, so that it appears in no store key and in no
+ * watch topic name outside this directory.
  */
 import { foldCase } from '#base'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken, string, struct, uint } from '#codec'
@@ -13,7 +12,7 @@ import type { TableDeclaration } from './table.ts'
 export const tokenKey = (accessor: string): string => joinKey('acl-tokens', foldCase(accessor))
 export const policyKey = (id: string): string => joinKey('acl-policies', foldCase(id))
 export const roleKey = (id: string): string => joinKey('acl-roles', foldCase(id))
-/** The key of an auth method's record: its name as it was written first. */
+/** The record key of an auth method: its name as originally spelled. */
 export const authMethodKey = (name: string): string => joinKey('acl-auth-methods', name)
 export const bindingRuleKey = (id: string): string => joinKey('acl-binding-rules', foldCase(id))
 
@@ -21,7 +20,7 @@ type Links = ACLToken['Policies']
 
 const linked = (links: Links): readonly string[] => [...new Set(links?.map(({ ID }) => foldCase(ID)))]
 
-/** Copies the hash, because the decoded bytes keep the whole message in memory that they came in. */
+/** Copies the hash, because the decoded view would keep the whole source message in memory. */
 function ownHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
   return { ...record, Hash: record.Hash === null ? null : Buffer.from(record.Hash) }
 }
@@ -72,7 +71,7 @@ export const aclBindingRulesTable: TableDeclaration<ACLBindingRule> = {
   indexes: { method: { of: ({ AuthMethod }) => [AuthMethod] } },
 }
 
-/** Records that a bootstrap token was made; `ModifyIndex` is the index that resets it. */
+/** Records that a bootstrap token was created. `ModifyIndex` is the bootstrap reset index. */
 export const ACLBootstrap = struct('ACLBootstrap', { Key: string, CreateIndex: uint, ModifyIndex: uint, Resets: uint })
 export type ACLBootstrap = ReturnType<typeof ACLBootstrap.of>
 

@@ -1,5 +1,5 @@
 /**
- * Accessors of the certificate authority's records.
+ * Read and write accessors for the mesh CA records.
  */
 import { authorityKey, rootsKey, type StoredAuthority, type StoredRoots } from './ca-declarations.ts'
 import type { Plan } from './plan.ts'
@@ -7,9 +7,9 @@ import type { Tables } from './tables.ts'
 import type { Topic } from './watches.ts'
 
 export interface CAReads {
-  /** Returns what everyone may see, or undefined until the federation's CA is known here. */
+  /** Returns the public CA roots, or undefined until this datacenter knows the federation's CA. */
   caRoots(): StoredRoots | undefined
-  /** Returns the authority that signs certificates in this datacenter; it holds a private key. */
+  /** Returns this datacenter's signing CA, including its private key. */
   caAuthority(): StoredAuthority | undefined
 }
 

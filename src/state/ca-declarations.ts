@@ -1,14 +1,14 @@
 /**
- * The tables of the certificate authority, one record each: what everyone may see, and what signs.
+ * Declares the two single-record CA tables: the public roots and the signing CA.
  *
- * Apart, because the second changes with every block of serial numbers and wakes nobody who waits for roots, and because
- * it holds a private key: the store's files are for servers only.
+ * They are separate because the signing CA changes with every block of serial numbers, which must not wake blocking
+ * queries on the roots, and because it holds a private key. The store's files are for servers only.
  */
 import { CAConfiguration, CARoot, list, map, string, struct, uint } from '#codec'
 import { joinKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-/** The federation's roots as this datacenter trusts and shows them, and its own configuration. */
+/** The federation's roots as this datacenter trusts and serves them, and its own CA configuration. */
 export const StoredRoots = struct('StoredRoots', {
   ClusterID: string,
   Configuration: CAConfiguration,
@@ -18,15 +18,15 @@ export const StoredRoots = struct('StoredRoots', {
 })
 export type StoredRoots = ReturnType<typeof StoredRoots.of>
 
-/** The authority that signs leaf certificates here. `KeyPEM` is a secret, and is empty before there is an authority. */
+/** The CA that signs leaf certificates in this datacenter. `KeyPEM` is a secret, and is empty until the CA exists. */
 export const StoredAuthority = struct('StoredAuthority', {
   RootID: string,
   CertPEM: string,
   KeyPEM: string,
   Chain: list(string),
-  /** No serial number from here on has been used. */
+  /** The lowest serial number that has never been used. */
   NextSerial: uint,
-  /** Root → when it stops being trusted, wall time in milliseconds. */
+  /** When each root stops being trusted, in wall-clock milliseconds. */
   PruneAtMs: map(uint),
   CreateIndex: uint,
   ModifyIndex: uint,

@@ -1,10 +1,10 @@
 /**
- * The catalog: reads and writes of nodes, services, checks, coordinates and virtual addresses, and the rules that hold for every
- * write. A service needs its node, a check its service. Deleting a node or service deletes what is on it and ends the sessions
- * that depend on it. Checks repeat their service's name and tags.
+ * Read and write accessors for the catalog: nodes, services, checks, coordinates and virtual IPs. Writes maintain these
+ * invariants: a service needs its node, and a service check needs its service. Deleting a node or service cascades to
+ * its children and invalidates dependent sessions. Checks carry a copy of their service's name and tags.
  *
- * Guards (slots.ts) keep these rules between servers: a write that adds something to a node that is there touches its guard,
- * and one that deletes everything on it requires the guard untouched.
+ * Guard keys (slots.ts) enforce the invariants across servers: a write that adds to an existing node touches the node's
+ * guard, and a cascading delete requires the guard to be unchanged.
  */
 import { foldCase } from '#base'
 import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, VirtualAddress } from '#codec'
@@ -17,14 +17,14 @@ import type { SortedRows } from './sorted-rows.ts'
 import { type Row, type Table, values } from './table.ts'
 import type { ReadSource, Tables } from './tables.ts'
 
-/** An instance of a service and the node it is on. */
+/** A service instance and its node. */
 export interface ServiceInstance {
   readonly node: Node
   readonly service: NodeService
 }
 
 export interface NodesReader {
-  /** Names are compared without regard to case. */
+  /** Names are case-insensitive. */
   get(name: string): Node | undefined
   byId(id: string): Node | undefined
   /** Sorted by name. */
@@ -36,19 +36,22 @@ export interface ServicesReader {
   ofNode(node: string): readonly NodeService[]
   get(node: string, id: string): NodeService | undefined
   named(name: string): readonly ServiceInstance[]
-  /** `kind` '' are ordinary services. */
+  /** An empty `kind` selects ordinary services. */
   ofKind(kind: string): readonly ServiceInstance[]
   /** Proxies whose destination is `name`, and its connect-native instances. */
   connectFor(name: string): readonly ServiceInstance[]
   all(): readonly ServiceInstance[]
-  /** The same without their nodes, which take most of the time in a large catalog. */
+  /** All instances without their nodes. Looking up the nodes takes most of the time in a large catalog. */
   records(): readonly NodeService[]
   /**
-   * Of these the proxies, gateways and connect-native instances; changes only with them. Its index is not for clients: servers of
-   * earlier releases leave no tombstone for an instance that ceases to be one.
+   * Only proxies, gateways and Connect-native instances; watches fire only when these change. Do not return its index
+   * to clients: servers of earlier releases leave no tombstone for an instance that drops out of this set.
    */
   ofMesh(): readonly NodeService[]
-  /** Names in order, each with the tags of its instances in the order they are first met; changes only with these. */
+  /**
+   * Sorted service names, each with its instances' tags in first-seen order. Watches fire only when names or tags
+   * change.
+   */
   names(): ReadonlyMap<string, readonly string[]>
 }
 
@@ -68,7 +71,7 @@ export interface CoordinatesReader {
   ofNode(node: string): readonly NodeCoordinate[]
 }
 
-/** Names are compared without regard to case. */
+/** Names are case-insensitive. */
 export interface VirtualAddressesReader {
   get(service: string): VirtualAddress | undefined
   /** Sorted by name. */
@@ -81,35 +84,38 @@ export interface CatalogReads {
   readonly checks: ChecksReader
   readonly coordinates: CoordinatesReader
   readonly virtualAddresses: VirtualAddressesReader
-  /** The health view of a service: fires on its instances, their nodes and their checks. `connect`: see connectFor(). */
+  /**
+   * The health view of a service. Watches fire on changes to its instances, their nodes and their checks. For
+   * `connect`, see connectFor().
+   */
   instances(name: string, options?: { readonly connect?: boolean }): readonly CheckServiceNode[]
-  /** The health view of all services: fires on any node, instance or check. */
+  /** The health view of all services. Watches fire on any node, instance or check change. */
   allInstances(): readonly CheckServiceNode[]
 }
 
 export interface CatalogWrites {
   /**
-   * If another node has this ID, it is renamed: the old one goes with all that is on it, in one transaction with what is put in
-   * its place.
+   * If another node has this ID, this is a rename: the old node and its children are deleted in the same transaction
+   * that writes their replacements.
    */
   putNode(node: Node): boolean
-  /** Deletes a node with its services, checks and coordinates; its sessions end. */
+  /** Deletes a node with its services, checks and coordinates, and invalidates its sessions. */
   deleteNode(name: string): boolean
-  /** Puts a service instance, whose checks take over its name and tags. @throws STATE_MISSING_NODE */
+  /** Puts a service instance and copies its name and tags to its checks. @throws STATE_MISSING_NODE */
   putService(node: string, service: NodeService): boolean
-  /** Deletes a service instance with its checks; sessions that depend on these end. */
+  /** Deletes a service instance with its checks, and invalidates sessions that depend on those checks. */
   deleteService(node: string, id: string): boolean
   /**
-   * Puts a check, which takes name and tags from its service. Sessions that depend on it end when it turns critical.
+   * Puts a check, copying the name and tags from its service. If it turns critical, dependent sessions are invalidated.
    *
    * @throws STATE_MISSING_NODE, STATE_MISSING_SERVICE
    */
   putCheck(check: HealthCheck): boolean
-  /** Deletes a check; sessions that depend on it end. */
+  /** Deletes a check and invalidates dependent sessions. */
   deleteCheck(node: string, checkId: string): boolean
   /** @throws STATE_MISSING_NODE */
   putCoordinate(coordinate: NodeCoordinate): boolean
-  /** Addresses are given out one at a time, so that no two services get the same. */
+  /** Virtual IP allocations are serialized, so that no two services get the same address. */
   putVirtualAddress(address: VirtualAddress): boolean
   deleteVirtualAddress(service: string): boolean
 }
@@ -292,7 +298,10 @@ export function catalogWrites(plan: Plan): CatalogWrites {
 const nodeGuard = (node: string): string => `node:${node}`
 const nodeIdGuard = (id: string): string => `node-id:${id}`
 
-/** A node that this write makes needs no guard: whoever relies on one has read the node, or a record on it, which is then another. */
+/**
+ * A node created by this write needs no guard: any transaction that relies on the guard has also read the node or one
+ * of its records, and conflicts on that.
+ */
 function addToNode(plan: Plan, key: string): void {
   if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))
 }
@@ -312,7 +321,7 @@ function deleteAll<T extends object>(plan: Plan, table: Table<T>, index: string,
 }
 
 function nodeWrites(plan: Plan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
-  /** `bulk`: what is on the node may go in several transactions. */
+  /** With `bulk`, the node's children may be deleted across several transactions. */
   const deleteNode = (name: string, bulk: boolean): boolean => {
     const { nodes, services, checks, coordinates } = plan.tables()
     const key = nodeKey(name)
@@ -333,7 +342,7 @@ function nodeWrites(plan: Plan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
       const old = nodes.get(key)
       const namesake = node.ID === '' ? undefined : [...(nodes.bucket('id', foldCase(node.ID)) ?? [])][0]
       const renamed = namesake !== undefined && namesake.key !== key ? namesake.value : undefined
-      // Whoever renames a node has read what is on it, to put it on the new one.
+      // Not bulk: the caller that renames a node has read its children in order to move them to the new node.
       if (renamed) deleteNode(renamed.Node, false)
       if (node.ID !== '' && foldCase(node.ID) !== foldCase(old?.value.ID ?? ''))
         plan.takeGuard(nodeIdGuard(foldCase(node.ID)))
@@ -343,7 +352,7 @@ function nodeWrites(plan: Plan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
   }
 }
 
-/** Updates what repeats the name of a node whose spelling has changed. */
+/** Updates the records that copy a node's name, after the name's case has changed. */
 function respell(plan: Plan, key: string, name: string): void {
   const { checks, coordinates } = plan.tables()
   plan.relyOnGuard(nodeGuard(key))
@@ -380,7 +389,7 @@ function serviceWrites(plan: Plan): Pick<CatalogWrites, 'putService' | 'deleteSe
   }
 }
 
-/** Checks show the name and tags of their service. */
+/** Copies a service's changed name and tags to its checks. */
 function passOnToChecks(plan: Plan, node: string, old: NodeService, service: NodeService): void {
   const tags = (from: NodeService) => from.Tags?.join('\0') ?? null
   if (service.ID === '' || (old.Service === service.Service && tags(old) === tags(service))) return
@@ -392,7 +401,7 @@ function passOnToChecks(plan: Plan, node: string, old: NodeService, service: Nod
 }
 
 function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'> {
-  /** The check as it is kept. @throws STATE_MISSING_SERVICE */
+  /** Fills in the fields that a check copies from its node and service. @throws STATE_MISSING_SERVICE */
   const complete = (check: HealthCheck, node: Row<Node>): HealthCheck => {
     const named = { ...check, Node: node.value.Node }
     if (check.ServiceID === '') return named
@@ -410,12 +419,13 @@ function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'
       const key = checkKey(check.Node, check.CheckID)
       const old = checks.get(key)
       if (old?.value.ServiceID !== check.ServiceID) addToNode(plan, node.key)
-      // No session depends on a check that was critical or is new.
+      // No session can depend on a check that is new or already critical.
       if (check.Status === 'critical' && old !== undefined && old.value.Status !== 'critical') {
         endSessionsOfCheck(plan, node.key, key)
       }
       const changed = plan.put(checks, key, complete(check, node))
-      // It may only seem to be so: another server may have changed it, and the rest of this write would be committed without it.
+      // The check may only appear unchanged. Track the read, so that the commit conflicts if another server has changed
+      // it.
       if (!changed) plan.see(checks.recordTopic(key))
       return changed
     },

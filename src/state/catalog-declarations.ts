@@ -1,6 +1,6 @@
 /**
- * The tables of the catalog: nodes, services, checks, coordinates, virtual addresses. What one record means for others, as a
- * node for the instances on it, is in tables.ts.
+ * Declares the catalog tables: nodes, services, checks, coordinates and virtual IPs. Dependencies between records, such
+ * as instances on their node, are handled in tables.ts.
  */
 import { foldCase } from '#base'
 import {
@@ -31,15 +31,18 @@ export const nodesTable: TableDeclaration<Node> = {
   },
 }
 
-// As they are in records where they were not sent, or said nothing.
+// Shared zero values, used for fields that were absent or empty.
 const { Proxy: NO_PROXY, Connect: NO_CONNECT } = NodeService.zero()
 const { Definition: NO_DEFINITION } = HealthCheck.zero()
 
-/** What takes the place of a part that says nothing, in whatever way. */
+/** Replaces an empty field value with the shared zero value. */
 const compacted = <T>(kind: Kind<T>, part: T, nothing: T): T =>
   part !== nothing && kind.isEmpty(part) ? nothing : part
 
-/** The service that `service` is a way into: a proxy's destination, itself where it speaks mTLS on its own. */
+/**
+ * The mesh service that `service` provides an endpoint for: a proxy's destination, or the service itself if it is
+ * Connect-native.
+ */
 function connectTarget(service: NodeService): readonly string[] {
   if (service.Kind === 'connect-proxy') return [foldCase(service.Proxy.DestinationServiceName)]
   return service.Connect.Native ? [foldCase(service.Service)] : []
@@ -51,11 +54,11 @@ export const servicesTable: TableDeclaration<NodeService> = {
   fits: (service, key) => rawKey(firstPart(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
-    // Instances and their nodes; the wider lists show their checks, too.
+    // Covers instances and their nodes. The wider topics also cover their checks.
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
     connect: { of: connectTarget, wider: 'connectHealth' },
-    // One list; the slot of the whole table is written with each deletion anyway.
+    // A single bucket. It uses the table's tombstone slot, which every deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstPart(key)}`],
@@ -68,7 +71,7 @@ export const servicesTable: TableDeclaration<NodeService> = {
   },
 }
 
-/** The checks of one instance; with an empty ID those of the node itself. */
+/** The index value for one instance's checks. An empty ID selects the node's own checks. */
 export const instanceKey = (node: string, serviceId: string): string => joinKey('checks', foldCase(node), serviceId)
 
 export const checksTable: TableDeclaration<HealthCheck> = {

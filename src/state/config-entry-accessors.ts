@@ -1,5 +1,5 @@
 /**
- * Config entries: what a ReadTx shows of them, what a WriteTx does with them. Callers validate them.
+ * Read (ReadTx) and write (WriteTx) accessors for config entries. Callers validate the entries.
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
 import { configEntryKey } from './config-entry-declarations.ts'
@@ -7,7 +7,7 @@ import { oneAtATime, type Plan } from './plan.ts'
 import { values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
-/** Names are compared without regard to case; lists are sorted by kind, then by name. */
+/** Names are case-insensitive. Lists are sorted by kind, then by name. */
 export interface ConfigEntriesReader {
   get<K extends ConfigEntryKind>(kind: K, name: string): EntryOf<K> | undefined
   ofKind<K extends ConfigEntryKind>(kind: K): readonly EntryOf<K>[]

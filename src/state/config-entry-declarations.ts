@@ -1,5 +1,5 @@
 /**
- * The table of config entries of all kinds.
+ * Declares the table that holds config entries of all kinds.
  */
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
@@ -7,7 +7,7 @@ import { configEntryShape } from './config-entry-record.ts'
 import { joinKey, rawKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-/** Names of entries are those of services, which are compared without regard to case. */
+/** Entry names are service names, which are case-insensitive. */
 export const configEntryKey = (kind: string, name: string): string => joinKey('config-entries', kind, foldCase(name))
 
 export const configEntriesTable: TableDeclaration<ConfigEntry> = {

@@ -1,8 +1,8 @@
 /**
- * How a config entry is stored: its kind, then the entry as the struct of that kind.
+ * The storage encoding of a config entry: its kind, followed by the entry in that kind's schema.
  *
- * One table holds entries of all kinds, because what is asked for is a kind and a name, and what is replicated is all
- * of them; so the record has to say what it is before it can be read.
+ * One table holds all kinds, because lookups use kind and name, and replication covers all entries. Each record must
+ * therefore declare its kind before it can be decoded.
  */
 import {
   type ConfigEntry,
@@ -16,7 +16,7 @@ import type { RecordShape } from './records.ts'
 
 export const configEntryShape: RecordShape<ConfigEntry> = {
   kindName: 'ConfigEntry',
-  // What every entry has, of which the state sets the indexes.
+  // The fields common to all entries. The state sets the two indexes.
   fields: { Kind: true, Meta: true, Hash: true, CreateIndex: true, ModifyIndex: true },
   zero: ServiceDefaults.zero,
   isEmpty: () => false,
@@ -24,10 +24,10 @@ export const configEntryShape: RecordShape<ConfigEntry> = {
     writer.string(entry.Kind)
     writer.raw(encodeConfigEntry(entry))
   },
-  /** @throws TypeError for a kind that only a later version knows */
+  /** @throws TypeError for a kind from a later release */
   read(reader) {
     const kind = reader.string()
-    if (!isConfigEntryKind(kind)) throw new TypeError(`its kind "${kind}" is not known`)
+    if (!isConfigEntryKind(kind)) throw new TypeError(`unknown kind "${kind}"`)
     return decodeConfigEntry(kind, reader.raw())
   },
   toJson: configEntryToJson,

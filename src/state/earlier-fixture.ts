@@ -1,10 +1,12 @@
-/** For tests: records as a server of schema 1 stored them, whose keys have names as toLowerCase() writes them. */
+/**
+ * Test records in schema version 1, whose keys were lower-cased with toLowerCase().
+ */
 import type { Content } from '#store'
 import { checksTable, nodesTable, servicesTable } from './catalog-declarations.ts'
 import { encodeRecord } from './records.ts'
 import { check, node, service } from './test-state.ts'
 
-/** A node with services, and a check of each. */
+/** A node with services, each with one check. */
 export function earlierNode(name: string, services: readonly string[]): Content[] {
   const key = name.toLowerCase()
   return [

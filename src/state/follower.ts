@@ -1,7 +1,8 @@
 /**
- * Follows the store: loads the tables, then applies the stream of changes, and loads anew where the stream breaks.
+ * Keeps the in-memory tables in sync with the store: loads them, applies the change stream, and reloads (resyncs) when
+ * the stream breaks.
  *
- * A batch is applied whole before anyone hears of it. The index only grows, whatever happens to the stream.
+ * A batch is fully applied before any watch fires. The index never decreases, whatever happens to the stream.
  */
 
 import { type Clock, codeOf, type ErrorCode, type Logger, type Metrics, messageOf, type Timer } from '#base'
@@ -13,21 +14,27 @@ import { inTransactions, isOld, OldRecords } from './migrations.ts'
 import { Tables } from './tables.ts'
 import { type StateWatch, Watches } from './watches.ts'
 
-/** The time between two attempts to follow the store again. */
+/** Delay between attempts to reload from the store. */
 const RETRY_MS = 1000
-/** Ends of the stream that are no fault of the store: a restore, a gap in its history, another base of the indexes. */
+/**
+ * Stream errors that call for a reload but are not store failures: a restore, compacted history, or a changed index
+ * base.
+ */
 const LOADS_AGAIN: ReadonlySet<string> = new Set<ErrorCode<typeof storeError | typeof stateError>>([
   'STORE_REPLACED',
   'STORE_HISTORY_GONE',
   'STATE_STREAM_LOST',
 ])
-/** Most loads in a row that find that another server has set the header meanwhile. */
+/** Maximum consecutive loads that find the header changed by another server. */
 const MAX_LOADS = 8
-/** Servers that find old records take turns: if all rewrote them at once, their conflicts would use up the loads of some. */
+/**
+ * Servers migrate old records one at a time. If all did it at once, conflicts would exhaust some servers' load
+ * attempts.
+ */
 const MIGRATION_LEASE = 'migration'
 const MIGRATION_TTL_MS = 15_000
 
-/** No index that is shown is below `indexFloor`. */
+/** Options of the follower. No returned index is below `indexFloor`. */
 export interface FollowerOptions {
   readonly engine: Engine
   readonly clock: Clock
@@ -36,7 +43,7 @@ export interface FollowerOptions {
   readonly indexFloor: number
 }
 
-/** The header as it is stored, and the revision that wrote it: 0 where nobody has. */
+/** The stored header and its mod revision, which is 0 if it has never been written. */
 interface StoredHeader extends Header {
   readonly revision: number
 }
@@ -66,7 +73,7 @@ export class Follower {
   #unsubscribe = () => {}
   #retry: Timer | undefined
   #lost: unknown
-  /** Of the records in the tables; undefined before the first load. */
+  /** The store generation that the tables were loaded from. Undefined before the first load. */
   #generation: number | undefined
   readonly #onReplaced = new Set<() => void>()
   readonly #closing = new AbortController()
@@ -83,14 +90,14 @@ export class Follower {
     return this.#tables
   }
 
-  /** The schema that the store says it has. */
+  /** The schema version recorded in the store. */
   get schema(): number {
     return this.#header.schema
   }
 
-  /** Says that the store has the schema of this release. */
+  /** Records this release's schema version in the store. */
   async raiseSchema(): Promise<void> {
-    // Another server may be quicker.
+    // Another server may have done it already.
     if (this.schema >= SCHEMA) return
     await this.#options.engine.raiseVersion()
     await this.#writeHeader({ ...this.#header, schema: SCHEMA })
@@ -106,14 +113,13 @@ export class Follower {
   }
 
   /**
-   * Loads the tables and begins to follow the store. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and what the
-   * engine throws
+   * Loads the tables and subscribes to the store. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and engine errors
    */
   async start(): Promise<void> {
     const { engine } = this.#options
     const { tables, revision, header, generation } = await this.#load()
     if (this.#closed) return
-    // Compared at every load: after a long silence the end of the stream does not tell of a restore.
+    // Compare on every load: after a long disconnection, the stream error does not reveal that a restore happened.
     const isReplaced = this.#generation !== undefined && generation !== this.#generation
     this.#generation = generation
     this.#tables = tables
@@ -138,7 +144,7 @@ export class Follower {
     return () => void this.#onReplaced.delete(own)
   }
 
-  /** Loads until nothing is of an earlier schema, and the base that records were read with is the one the store says. */
+  /** Reloads until no old-schema records remain and the index base used for loading matches the stored one. */
   async #load(): Promise<LoadedTables> {
     let turn: Lease | undefined
     try {
@@ -151,12 +157,12 @@ export class Follower {
     }
   }
 
-  /** @param takeTurn - waits until no other server rewrites records */
+  /** @param takeTurn - waits until no other server is migrating records */
   async #loadUntilCurrent(takeTurn: () => Promise<void>): Promise<LoadedTables> {
     let base = this.#tables.base
     for (let loads = 1; loads <= MAX_LOADS; loads++) {
       const found = await this.#loadOnce(base).catch((error: unknown) => {
-        // What was being read was compacted away meanwhile: there is something newer to read.
+        // The revision being read was compacted, so retry at a newer one.
         if (loads < MAX_LOADS && storeError.is(error, 'STORE_HISTORY_GONE')) return undefined
         throw error
       })
@@ -176,7 +182,7 @@ export class Follower {
       }
       base = header.indexBase
     }
-    throw stateError('STATE_STREAM_LOST', { reason: 'other servers keep changing the base of its indexes' })
+    throw stateError('STATE_STREAM_LOST', { reason: 'other servers keep changing the index base' })
   }
 
   async #loadOnce(base: number): Promise<LoadedTables & { readonly old: OldRecords }> {
@@ -192,10 +198,10 @@ export class Follower {
     return { ...loaded, tables, header, old }
   }
 
-  /** Writes records anew. Where another server is quicker, the next load finds what is left. */
+  /** Rewrites old records. If another server wins the race, the next load finds whatever remains. */
   async #migrate({ steps, renamed }: Rewritten, header: StoredHeader): Promise<void> {
     const { engine, log } = this.#options
-    log.info('rewriting records of an earlier release', { records: steps.length, schema: SCHEMA })
+    log.info('migrating records written by an earlier release', { records: steps.length, schema: SCHEMA })
     await engine.raiseVersion()
     const raised = { key: HEADER_KEY, value: encodeHeader({ ...header, schema: SCHEMA }), expect: header.revision }
     for (const [at, own] of inTransactions(steps).entries()) {
@@ -203,7 +209,7 @@ export class Follower {
       if (!ok) return
     }
     for (const { what, from, to } of renamed) {
-      log.warn('two names are one since this release, so one of them has a number: remove or rename it', {
+      log.warn('two names are now treated as equal, so one was given a numeric suffix: remove or rename it', {
         what,
         from,
         to,
@@ -211,7 +217,7 @@ export class Follower {
     }
   }
 
-  /** Another server may be quicker; the next load tells. */
+  /** Another server may win the race. The next load shows the result. */
   async #writeHeader({ revision, ...header }: StoredHeader): Promise<void> {
     await this.#options.engine.commit({
       writes: [{ key: HEADER_KEY, value: encodeHeader(header), expect: revision }],
@@ -232,7 +238,9 @@ export class Follower {
     const prepared = batch.changes.map((change) => {
       if (change.key === HEADER_KEY) this.#takeHeader(change)
       if (change.value !== null && isOld(change.key)) {
-        throw stateError('STATE_STREAM_LOST', { reason: 'a server of an earlier release has written an old record' })
+        throw stateError('STATE_STREAM_LOST', {
+          reason: 'a server of an earlier release wrote a record in the old format',
+        })
       }
       return tables.prepare(change, touch)
     })
@@ -247,7 +255,7 @@ export class Follower {
   #takeHeader({ value, modRevision }: Change): void {
     const header = value === null ? NO_HEADER : { ...decodeHeader(value), revision: modRevision }
     if (header.indexBase !== this.#tables.base) {
-      throw stateError('STATE_STREAM_LOST', { reason: 'the base of its indexes was changed by another server' })
+      throw stateError('STATE_STREAM_LOST', { reason: 'another server changed the index base' })
     }
     this.#header = header
   }
@@ -277,10 +285,10 @@ export class Follower {
   #onLost(cause: unknown): void {
     const { log, metrics } = this.#options
     metrics.count('hanse.state.stream_lost')
-    log.warn('Stream of the store ended, loading it again', { error: messageOf(cause) })
+    log.warn('Store change stream ended, reloading the state', { error: messageOf(cause) })
     this.#unsubscribe()
     const code = codeOf(cause)
-    // Those who wait for a revision get it after the reload: revisions go on, and the store works.
+    // For these errors, waiters are resolved after the reload: the store is healthy and revisions continue.
     if (!LOADS_AGAIN.has(code ?? '')) this.#lose(cause)
     void this.#restart()
   }
@@ -294,10 +302,10 @@ export class Follower {
     const { clock, log } = this.#options
     try {
       await this.start()
-      log.info('Following the store again', { index: this.#index })
+      log.info('Reloaded the state and resumed watching the store', { index: this.#index })
     } catch (error) {
       if (this.#closed || storeError.is(error, 'STORE_CLOSED')) return
-      log.error('Cannot follow the store, trying again', { error: messageOf(error) })
+      log.error('Failed to reload the state from the store, retrying', { error: messageOf(error) })
       this.#lose(error)
       this.#retry = clock.after(RETRY_MS, () => void this.#restart())
     }

@@ -1,14 +1,14 @@
 /**
- * The state's own record in the store: which schema the records have, and what is added to revisions to make indexes.
+ * The state's header record in the store: the schema version, and the base that is added to revisions to form indexes.
  *
- * Clients remember indexes. When the store is made anew (a restore, another engine) its revisions begin low again; then
- * the base is set so that indexes go on above the highest that was ever shown.
+ * Clients remember indexes. When the store is recreated (by a restore or an engine change), its revisions start low
+ * again, so the base is set to keep indexes above the highest one ever returned.
  */
 import { META_PREFIX, STORE_VERSION } from '#store'
 import { stateError } from './errors.ts'
 
 export const HEADER_KEY = `${META_PREFIX}state`
-/** The schema of the keys and records that this version writes: one number for all that is stored. */
+/** The schema version of the keys and records that this release writes. One number covers all stored data. */
 export const SCHEMA: number = STORE_VERSION
 
 /** The decoded header record. `indexBase` is added to a revision to make an index. */
@@ -34,11 +34,11 @@ function readNumbers(bytes: Uint8Array): Header {
   try {
     value = JSON.parse(Buffer.from(bytes).toString('utf8'))
   } catch {
-    throw corrupt('it is not JSON')
+    throw corrupt('not valid JSON')
   }
-  if (typeof value !== 'object' || value === null) throw corrupt('it is not an object')
+  if (typeof value !== 'object' || value === null) throw corrupt('not a JSON object')
   const { schema, indexBase } = { schema: undefined, indexBase: undefined, ...value }
-  if (!isCount(schema) || !isCount(indexBase)) throw corrupt('schema and indexBase are not whole numbers')
+  if (!isCount(schema) || !isCount(indexBase)) throw corrupt('schema and indexBase must be non-negative integers')
   return { schema, indexBase }
 }
 

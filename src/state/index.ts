@@ -1,6 +1,6 @@
 /**
- * state/: tables, indexes and watches in memory, derived from the store's stream of changes; the only reader of stored
- * bytes.
+ * In-memory tables, indexes and watches, derived from the store's change stream. The only module that decodes stored
+ * records.
  */
 export { StoredAuthority, StoredRoots } from './ca-declarations.ts'
 export type { ServiceInstance } from './catalog-accessors.ts'

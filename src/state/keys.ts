@@ -1,25 +1,26 @@
 /**
- * Keys of records: parts joined by NUL, so that records of one node stand together; and the order they stand in.
+ * Record keys and their sort order. Key parts are joined by NUL, so that the records of one node are adjacent.
  *
- * In the store a record's key is `<table>/<key>`. Its order is that of UTF-8 bytes, as in the engines and in Consul's
- * lists; JavaScript compares UTF-16 units, which differs only beyond U+D7FF.
+ * A record's store key is `<table>/<key>`. Keys sort by UTF-8 bytes, as in the engines and in Consul's lists.
+ * JavaScript compares UTF-16 code units, which differs only beyond U+D7FF.
  */
 import { stateError } from './errors.ts'
 
 const SEPARATOR = '\0'
 
-/** Joins the parts of a key. @throws STATE_KEY_INVALID if one cannot be a part */
+/** Joins the parts of a key. @throws STATE_KEY_INVALID if a part contains NUL */
 export function joinKey(table: string, ...parts: readonly string[]): string {
   for (const part of parts) {
-    if (part.includes(SEPARATOR)) throw stateError('STATE_KEY_INVALID', { table, reason: 'a name holds a NUL' })
+    if (part.includes(SEPARATOR))
+      throw stateError('STATE_KEY_INVALID', { table, reason: 'a name contains a NUL character' })
   }
   return rawKey(...parts)
 }
 
-/** Joins parts that are valid already, or that are only compared, without checking them. */
+/** Joins parts without validation. For parts that are already valid or are only used in comparisons. */
 export function rawKey(first = '', ...others: readonly string[]): string {
   let key = first
-  // Much quicker than join(), for a key is made at every look at a record.
+  // Much faster than join(), which matters because every record lookup builds a key.
   for (const part of others) key += SEPARATOR + part
   return key
 }
@@ -31,7 +32,7 @@ export function firstPart(key: string): string {
 }
 
 /**
- * The end of a text, as a text of its own. What slice() returns is a view of the whole, which keeps that in memory and takes three
+ * Returns a suffix of a string as a flat copy. slice() returns a view, which retains the whole string and takes three
  * times as long to compare.
  */
 export function restOf(text: string, start: number): string {
@@ -41,7 +42,7 @@ export function restOf(text: string, start: number): string {
 const BEYOND = /[\ud800-\uffff]/
 const SURROGATES_END = 0xe000
 
-/** A text whose order by UTF-16 units is the order of `key` by UTF-8 bytes; prefixes stay prefixes. */
+/** Returns a sort key whose UTF-16 order equals the UTF-8 byte order of `key`. Prefixes remain prefixes. */
 export function orderOf(key: string): string {
   if (!BEYOND.test(key)) return key
   return key.replace(/[\ud800-\uffff]/g, (unit) => {

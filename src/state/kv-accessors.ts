@@ -1,20 +1,20 @@
 /**
- * Keys and values: what a ReadTx shows of them, what a WriteTx does with them. Locks are in session-accessors.ts.
+ * Read (ReadTx) and write (WriteTx) accessors for the KV store. Locks are in session-accessors.ts.
  */
 import type { DirEntry } from '#codec'
 import { orderOf } from './keys.ts'
 import type { Plan } from './plan.ts'
 import type { ReadSource } from './tables.ts'
 
-/** A key or prefix where nothing is has an index too: that of the last deletion there. */
+/** A missing key or empty prefix still has an index: the index of the last deletion there. */
 export interface KvReader {
   get(key: string): DirEntry | undefined
   /** Sorted by the bytes of the keys. */
   list(prefix: string): readonly DirEntry[]
   keys(prefix: string): readonly string[]
-  /** How many keys there are. */
+  /** The total number of keys. */
   count(): number
-  /** Makes the watch fire at every change of any key. */
+  /** Makes the watch fire on every change to any key. */
   dependOnAll(): void
 }
 
@@ -25,7 +25,7 @@ export interface KvReads {
 export interface KvWrites {
   putKv(entry: DirEntry): boolean
   deleteKv(key: string): boolean
-  /** Deletes all keys below a prefix, in several transactions where one cannot hold them all. */
+  /** Deletes all keys under a prefix, in several transactions if necessary. */
   deleteKvTree(prefix: string): boolean
 }
 

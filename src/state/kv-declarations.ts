@@ -1,14 +1,20 @@
 /**
- * The table of keys and values, and where it keeps the indexes of what was deleted.
+ * Declares the KV table and the tombstone slots that record the indexes of its deletions.
  */
 import { foldCase } from '#base'
 import { DirEntry } from '#codec'
 import type { TableDeclaration } from './table.ts'
 
-/** Levels of directories whose deletions are kept apart; deeper ones share. Each costs a key per deletion. */
+/**
+ * Number of directory levels with their own tombstone slots; deeper levels share one. Each level costs one extra key
+ * per deletion.
+ */
 const KV_SLOT_DEPTH = 3
 
-/** The slot that keeps the index of deletions below a prefix: that of the deepest directory that holds all of it. */
+/**
+ * Returns the tombstone slot for deletions under a prefix: the slot of the deepest directory that contains the whole
+ * prefix.
+ */
 export function kvPrefixSlot(prefix: string): string {
   let end = 0
   for (let depth = 1; depth < KV_SLOT_DEPTH; depth++) {
@@ -35,9 +41,9 @@ export const kvTable: TableDeclaration<DirEntry> = {
   name: 'kv',
   shape: DirEntry,
   fits: (entry, key) => entry.Key === key,
-  // A key that loses its lock or goes leaves its index in the slot of the table, which costs no further key.
+  // A key that is unlocked or deleted records its index in the table's slot, which needs no extra key.
   indexes: { session: { of: ({ Session }) => (Session === '' ? [] : [foldCase(Session)]), slot: () => 'kv' } },
   slots: kvSlots,
-  // A copy: the bytes as decoded hold on to the message they came in.
+  // Copy the value, because the decoded view would keep the whole source message in memory.
   compact: (entry) => ({ ...entry, Value: entry.Value === null ? null : Buffer.from(entry.Value) }),
 }

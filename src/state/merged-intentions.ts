@@ -1,8 +1,9 @@
 /**
- * Merges the intentions of two services whose names have become one. Pure.
+ * Merges the intentions of two services whose names are now treated as equal. Pure.
  *
- * Nobody may call it who could not call both. Where one of the two says nothing of a caller, the intentions of all services
- * decide, or the default, which are not known here: so an allow is left out, and permissions on requests become a deny.
+ * A caller is allowed only if both entries allowed it. If one entry does not mention a caller, the wildcard-destination
+ * intentions or the default policy would decide, and those are unknown here. An allow is then dropped, and L7
+ * permissions become a deny.
  */
 import { foldCase } from '#base'
 import { type ServiceIntentions, type SourceIntention, sourcesWithoutDatacenters } from '#codec'
@@ -15,7 +16,7 @@ const nameOf = ({ Peer, Name }: SourceIntention): string => JSON.stringify([Peer
 const textOf = (value: unknown): string => JSON.stringify(value ?? null)
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
 
-/** Returns the intentions of `entry`, less what `other` does not allow. Doing it again changes nothing. */
+/** Returns the intentions of `entry`, restricted to what `other` also allows. Idempotent. */
 export function withoutMoreThan(entry: ServiceIntentions, other: ServiceIntentions): ServiceIntentions {
   const both = [sourcesOf(entry), sourcesOf(other)]
   const named = new Map<string, SourceIntention>()
@@ -27,7 +28,7 @@ export function withoutMoreThan(entry: ServiceIntentions, other: ServiceIntentio
   return { ...entry, Sources: textOf(entry.JWT) === textOf(other.JWT) ? Sources : Sources.map(denied) }
 }
 
-/** What both say of a source; undefined where an allow is left out. */
+/** Returns the stricter of both entries' rules for a source, or undefined if an allow is dropped. */
 function strictest(
   source: SourceIntention,
   both: readonly (readonly SourceIntention[])[],

@@ -1,11 +1,13 @@
 /**
- * Schema 2: σ and ς are one letter in the names of nodes and services, so "Νίκος" is stored under "νίκοσ" and not "νίκος".
+ * Migration to schema 2, which folds σ and ς to one letter in node and service names: "Νίκος" is stored under "νίκοσ"
+ * instead of "νίκος".
  *
- * Where two names become one, the record under the new key keeps the name and the other gets a number, so that nothing is lost. A
- * node's own record is rewritten last: after an interruption it gets the same number again.
+ * If two names collide, the record already under the new key keeps its name and the other gets a numeric suffix, so
+ * nothing is lost. A node's own record is rewritten last, so that it gets the same suffix if the migration is
+ * interrupted and rerun.
  *
- * Intentions under a number apply to no service. So those that keep the name are first limited to what both allowed, and are kept
- * under a number as they were.
+ * Intentions with a suffixed name apply to no service. The entry that keeps the name is therefore first restricted to
+ * what both entries allowed, and its original is saved under a suffixed name.
  */
 import { foldCase } from '#base'
 import { configEntryName, ServiceIntentions } from '#codec'
@@ -22,11 +24,11 @@ import type { TableDeclaration } from './table.ts'
 /** The tables whose keys begin with the name of a node. */
 const OF_NODES: ReadonlySet<string> = new Set(['nodes', 'services', 'checks', 'coordinates'])
 
-/** A stored key in parts. `owner` is what has a name of its own: a node, or a config entry with its kind before it. */
+/** A parsed store key. `owner` is the named object: a node name, or a config entry's kind and name. */
 interface KeyParts {
   readonly table: string
   readonly owner: string
-  /** What follows the owner, with the separator. */
+  /** The rest of the key after the owner, including the separator. */
   readonly rest: string
 }
 
@@ -40,10 +42,10 @@ function placeOf(key: string): KeyParts | undefined {
 }
 
 const isNode = ({ table }: KeyParts) => table === nodesTable.name
-/** A unique name of an owner: nodes and config entries may have the same names. */
+/** A unique ID for an owner, because a node and a config entry can have the same name. */
 const idOf = ({ table }: KeyParts, owner: string) => foldCase(OF_NODES.has(table) ? rawKey('', owner) : owner)
 
-/** A record with its place, and whether it is of the schema before. */
+/** A record with its parsed key, and whether it uses the old schema. */
 interface Placed {
   readonly place: KeyParts
   readonly record: StoredRecord
@@ -61,14 +63,14 @@ export const finalSigma: Migration = {
       const place = placeOf(record.key)
       return place ? [{ place, record, isOld: place.owner.includes('ς') }] : []
     })
-    // Services and checks do not show who has the node's name: an interrupted attempt may have left them.
+    // Services and checks do not prove that a node name is taken, because an interrupted migration may have left them.
     const named = all.filter(({ place }) => isNode(place) || !OF_NODES.has(place.table))
-    /** Taken names, with their spelling. */
+    /** Names in use, with their original spelling. */
     const taken = new Map<string, string>()
     for (const { place, record, isOld } of named) {
       if (!isOld) taken.set(idOf(place, place.owner), spellingOf(place, record))
     }
-    /** Old owner → what is added to its name. */
+    /** The suffix for each old owner. */
     const endings = new Map<string, string>()
     const endingOf = ({ table, owner }: KeyParts) => endings.get(rawKey(String(OF_NODES.has(table)), owner)) ?? ''
     const renamed: Renamed[] = []
@@ -80,7 +82,7 @@ export const finalSigma: Migration = {
       if (ending !== '') renamed.push(renamedTo(place, spelling, ending))
     }
     const limited = limitIntentions(named, endingOf, taken)
-    // The store is read again after these.
+    // The store is reloaded after these steps.
     if (limited.steps.length > 0) return limited
     const revisions = new Map(records.map(({ key, modRevision }) => [key, modRevision]))
     const steps = all
@@ -105,7 +107,10 @@ function renamedTo(place: KeyParts, from: string, ending: string): Renamed {
   return { what: isNode(place) ? 'node' : firstPart(place.owner), from, to: from + ending }
 }
 
-/** Lets intentions that keep their name allow no more than those that lose it, and keeps them under a number as they were. */
+/**
+ * Restricts the intentions that keep their name to what the renamed intentions allow, and saves the originals under a
+ * suffixed name.
+ */
 function limitIntentions(
   named: readonly Placed[],
   endingOf: (place: KeyParts) => string,
@@ -118,7 +123,7 @@ function limitIntentions(
   const winners = intentions.filter(({ place }) => endingOf(place) === '')
   for (const { place, record } of winners) {
     const others = losers.filter((other) => keyWith(other.place, '') === keyWith(place, ''))
-    // With the old hash, secondaries would take their copy for current.
+    // Clear the hash, or secondaries would consider their replica up to date.
     const before: ServiceIntentions = { ...intentionsIn(record), Hash: 0 }
     const now = others.reduce((entry, other) => withoutMoreThan(entry, intentionsIn(other.record)), before)
     const bytesOf = (entry: ServiceIntentions) => encodeRecord(configEntriesTable.shape, entry, createIndexOf(before))
@@ -141,7 +146,7 @@ function intentionsIn({ key, value }: StoredRecord): ServiceIntentions {
   return entry.Kind === 'service-intentions' ? entry : ServiceIntentions.of()
 }
 
-/** Sessions name their node as it is spelled, and end with it. */
+/** Updates the sessions of renamed nodes. A session refers to its node by name and is invalidated with it. */
 function sessionsOfRenamed(records: readonly StoredRecord[], endingOf: (place: KeyParts) => string): Write[][] {
   return records.flatMap(({ key, value, modRevision }) => {
     if (!isSession(key)) return []
@@ -155,10 +160,10 @@ function sessionsOfRenamed(records: readonly StoredRecord[], endingOf: (place: K
 }
 
 /**
- * Returns '' or the first free number, as "-2". A holder with the same spelling is the same one: an earlier release has written
- * it again.
+ * Returns '' or the first free suffix, such as "-2". A holder with the same spelling is the same object, rewritten by
+ * an earlier release.
  *
- * @param first - 2 for a copy, which needs a number
+ * @param first - 2 for a copy, which always needs a suffix
  */
 function freeEnding(place: KeyParts, spelling: string, taken: ReadonlyMap<string, string>, first = 1): string {
   for (let number = first; ; number++) {
@@ -175,7 +180,7 @@ function spellingOf({ table, owner }: KeyParts, { value }: StoredRecord): string
     : configEntryName(decodeRecord(configEntriesTable.shape, table, owner, value))
 }
 
-/** The record with its owner's new name, where it has one. */
+/** Re-encodes a record with its owner's new name, if the record contains that name. */
 function withEnding({ table }: KeyParts, { key, value }: StoredRecord, ending: string): Uint8Array {
   const changed = <T extends object>({ name, shape }: TableDeclaration<T>, change: (found: T) => object) => {
     const found = decodeRecord(shape, name, key, value)

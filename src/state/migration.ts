@@ -1,26 +1,29 @@
-/** What a migration is: the rules by which records of one schema become those of the next. See migrations.ts for the list. */
+/**
+ * The `Migration` interface, which converts records from one schema version to the next. migrations.ts lists the
+ * migrations.
+ */
 import type { StoredRecord, Write } from '#store'
 
 /** The change from one schema to the next. */
 export interface Migration {
-  /** The schema that it leads to. */
+  /** The target schema version. */
   readonly schema: number
-  /** Whether it needs to know the record under this key, be it old or not. */
+  /** Whether the migration needs to see the record under this key, old or not. */
   concerns(key: string): boolean
-  /** Whether the record under this key is of an earlier schema, and belongs into no table. */
+  /** Whether the record under this key has an earlier schema and must not be loaded into a table. */
   isOld(key: string): boolean
-  /** What is written, in this order, given all records that it is concerned with. */
+  /** Computes the ordered writes from all records that the migration is concerned with. */
   rewrite(records: readonly StoredRecord[]): Rewritten
 }
 
-/** The writes of a migration, and those of its records that could not keep their names. */
+/** A migration's writes, and the records that had to be renamed. */
 export interface Rewritten {
-  /** In order. The writes of a step, which remove a record and put its replacement, are done in one transaction. */
+  /** The steps, in order. Each step deletes a record and writes its replacement in one transaction. */
   readonly steps: readonly (readonly Write[])[]
   readonly renamed: readonly Renamed[]
 }
 
-/** A record that was renamed, because by the rules of this release its name is taken. */
+/** A record that was renamed because its name collides under this release's rules. */
 export interface Renamed {
   readonly what: string
   readonly from: string

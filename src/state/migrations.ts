@@ -1,30 +1,30 @@
 /**
- * Migrations: how records that an earlier release stored become those of this one.
+ * Runs the migrations that convert an earlier release's records to the current schema.
  *
- * Old records are rewritten when the store is loaded, before anything is served. That may take several transactions and be
- * interrupted, so old records are known by their keys, whatever the header says. The version of the store is raised first, and
- * the schema with it, so that servers of the release before say that they are too old. Servers take turns by a lease; should it
- * be lost, every write still expects the record that was read.
+ * Old records are rewritten when the store is loaded, before any request is served. This can take several transactions
+ * and can be interrupted, so old records are recognized by their keys, regardless of the header. The store and schema
+ * versions are raised first, so that servers of the previous release report that they are too old. A lease serializes
+ * the servers; if it is lost, every write is still a compare-and-set on the record that was read.
  *
- * A new one is a file beside this one, a line in MIGRATIONS, and the next STORE_VERSION.
+ * To add a migration, create a file in this directory, add it to MIGRATIONS, and increment STORE_VERSION.
  */
 import { MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type StoredRecord, type Write } from '#store'
 import type { Migration, Rewritten } from './migration.ts'
 import { finalSigma } from './migration-final-sigma.ts'
 
 const MIGRATIONS: readonly Migration[] = [finalSigma]
-/** Left in each transaction for the header, which the first one writes as well. */
+/** Space reserved in each transaction for the header, which the first transaction also writes. */
 const ROOM_BYTES = 1_024
 
-/** Whether the record under this key is of an earlier schema. */
+/** Whether the record under this key has an earlier schema. */
 export const isOld = (key: string): boolean => MIGRATIONS.some((migration) => migration.isOld(key))
 
-/** What a load finds of earlier schemas. */
+/** Collects the records that migrations need during a load. */
 export class OldRecords {
   readonly #found = new Map<Migration, StoredRecord[]>()
   readonly #needed = new Set<Migration>()
 
-  /** Takes note of a record. @returns whether it is an old one */
+  /** Examines a record. @returns whether it has an earlier schema */
   take(record: StoredRecord): boolean {
     let isOld = false
     for (const migration of MIGRATIONS) {
@@ -40,8 +40,8 @@ export class OldRecords {
   }
 
   /**
-   * What the first migration that is needed writes; undefined where nothing is old. Once it is written the store is to be
-   * read again.
+   * Returns the writes of the first pending migration, or undefined if there is none. Reload the store after committing
+   * them.
    */
   rewritten(): Rewritten | undefined {
     const first = MIGRATIONS.find((migration) => this.#needed.has(migration))
@@ -49,7 +49,7 @@ export class OldRecords {
   }
 }
 
-/** Puts steps into as few transactions as they fit into, each with room for one more small record. */
+/** Packs steps into as few transactions as possible, leaving room in each for one more small record. */
 export function inTransactions(steps: Rewritten['steps']): Write[][] {
   const transactions: Write[][] = []
   let bytes = 0

@@ -1,14 +1,15 @@
 /**
- * How long a batch waits for more transactions.
+ * Adaptive group commit delay: how long a batch waits for more transactions.
  *
- * etcd and a slow disk need about as long for a batch of one as for many, and who writes one thing after the other comes again as soon as it is
- * answered. So the next batch waits until as many have come as were in the last one and behind it, for a share of the time that
- * it took. The share grows while they come, up to twice that time, and shrinks when they do not, so that writers at random
- * times are not delayed. A writer that is alone never waits.
+ * On etcd or a slow disk, a batch of one takes about as long as a batch of many, and a sequential writer sends its next
+ * write as soon as it gets a response. The next batch therefore waits until it has as many transactions as the last
+ * batch plus those queued behind it, for at most a fraction of the last batch's duration. The fraction grows (up to 2)
+ * while the expected writers arrive and shrinks when they do not, so that writers with random timing are not delayed. A
+ * single writer never waits.
  */
 import type { Clock } from '#base'
 
-/** The longest wait, as a share of what the batch before took. */
+/** Maximum wait, as a multiple of the previous batch's duration. */
 const MAX_SHARE = 2
 const MIN_SHARE = 0.25
 const FACTOR = 2
@@ -24,17 +25,17 @@ export class BatchDelay {
     this.#clock = clock
   }
 
-  /** Takes note of how many are waiting now. */
+  /** Records the current number of queued transactions. */
   waiting(count: number): void {
     if (count >= this.#enough) this.#onEnough()
   }
 
   /**
-   * Resolves when the next batch may go.
+   * Resolves when the next batch should be sent.
    *
-   * @param sent - how many were in the batch before
-   * @param behind - how many are waiting already
-   * @param tookMs - how long that batch took
+   * @param sent - the size of the previous batch
+   * @param behind - the number of transactions already queued
+   * @param tookMs - the duration of the previous batch
    */
   async next(sent: number, behind: number, tookMs: number): Promise<void> {
     if (sent + behind < 2) return

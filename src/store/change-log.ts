@@ -1,21 +1,21 @@
 /**
- * The stream of changes: hands every batch to all subscribers in order, and keeps the last ones for who comes late.
+ * The change stream: delivers every batch to all subscribers in order, and retains recent batches for late subscribers.
  *
- * A subscriber that begins at a revision that is no longer kept is told so and loads anew; nobody ever sees a gap.
- * Pure memory; the engine that owns it decides when a batch is durable.
+ * A subscriber that starts at a revision that is no longer retained gets an error and reloads, so no subscriber ever
+ * sees a gap. In memory only; the owning engine decides when a batch is durable.
  */
 import type { ChangeBatch } from './engine.ts'
 import { storeError } from './errors.ts'
 
-/** The most batches that are kept for subscribers that begin behind, unless the engine says otherwise. */
+/** Default maximum number of batches retained for late subscribers. */
 export const MAX_KEPT_BATCHES = 1024
-/** The most bytes of keys and values that are kept with them. */
+/** Maximum bytes of keys and values in the retained batches. */
 export const MAX_KEPT_BYTES = 16_777_216
-/** The limits while somebody loads, who needs all that comes meanwhile. */
+/** Higher limits that apply while a subscriber is loading and needs every batch that arrives meanwhile. */
 const MAX_HELD_BATCHES = 131_072
 const MAX_HELD_BYTES = 268_435_456
 
-/** A batch that is kept, and the one after it. */
+/** A node in the linked list of retained batches. */
 interface Kept {
   readonly batch: ChangeBatch
   readonly bytes: number
@@ -35,21 +35,21 @@ function bytesOf({ changes }: ChangeBatch): number {
 
 export class ChangeLog {
   readonly #subscribers = new Set<Subscriber>()
-  /** Linked, because with most writes one is added behind and one is dropped in front. */
+  /** A linked list, because most writes append one batch and evict another from the front. */
   #oldest: Kept | undefined
   #newest: Kept | undefined
   readonly #mostBatches: number
   #keptBatches = 0
   #keptBytes = 0
   #holds = 0
-  /** The revision before the oldest kept batch; a subscriber that has seen it misses nothing. */
+  /** The revision before the oldest retained batch. A subscriber that has seen it misses nothing. */
   #floor: number
   #revision: number
   #lastBatch: number
 
   /**
-   * @param revision - the store's revision at the start; nothing before it can be followed
-   * @param mostBatches - that are kept while nobody holds them
+   * @param revision - the store's initial revision; subscriptions cannot start earlier
+   * @param mostBatches - the number of batches to retain while there is no hold
    */
   constructor(revision: number, mostBatches = MAX_KEPT_BATCHES) {
     this.#mostBatches = mostBatches
@@ -58,27 +58,30 @@ export class ChangeLog {
     this.#lastBatch = revision
   }
 
-  /** Revision up to which everything was handed over. */
+  /** The revision up to which all changes have been delivered. */
   get revision(): number {
     return this.#revision
   }
 
-  /** Revision of the last batch, or that of the start. */
+  /** The revision of the last batch, or the initial revision. */
   get lastBatch(): number {
     return this.#lastBatch
   }
 
-  /** Nothing is missing up to here: the revisions since were of keys that are not ours. */
+  /** Advances the revision without a batch, when the revisions in between changed only unrelated keys. */
   advance(revision: number): void {
     this.#revision = Math.max(this.#revision, revision)
   }
 
-  /** Whether one of the batches that are kept has this revision. */
+  /** Whether a retained batch has this revision. */
   has(revision: number): boolean {
     return this.#kept().some((batch) => batch.revision === revision)
   }
 
-  /** Appends a batch, of a higher revision than any before, and hands it to everyone before it returns. */
+  /**
+   * Appends a batch, whose revision must be higher than all earlier ones, and delivers it synchronously to all
+   * subscribers.
+   */
   append(batch: ChangeBatch): void {
     this.#revision = batch.revision
     this.#lastBatch = batch.revision
@@ -98,14 +101,15 @@ export class ChangeLog {
     return batches
   }
 
-  /** Drops the oldest batches that are too many. */
+  /** Evicts the oldest batches until the limits are met. */
   #drop(): void {
     const isHeld = this.#holds > 0
     const mostBatches = isHeld ? MAX_HELD_BATCHES : this.#mostBatches
     const mostBytes = isHeld ? MAX_HELD_BYTES : MAX_KEPT_BYTES
     while (this.#oldest && (this.#keptBatches > mostBatches || this.#keptBytes > mostBytes)) {
       const { batch, bytes, next } = this.#oldest
-      // What is dropped must not hold on to what comes after it: the collector looks at old memory rarely.
+      // Unlink the evicted node: it may be in the old generation, which is rarely collected, and would keep later nodes
+      // alive.
       this.#oldest.next = undefined
       this.#oldest = next
       this.#keptBatches--
@@ -115,7 +119,7 @@ export class ChangeLog {
     if (this.#oldest === undefined) this.#newest = undefined
   }
 
-  /** Keeps what comes from now on for a subscriber that is still loading, until the returned function is called. */
+  /** Retains all new batches for a subscriber that is still loading, until the returned function is called. */
   hold(): () => void {
     this.#holds++
     return () => {
@@ -124,7 +128,7 @@ export class ChangeLog {
     }
   }
 
-  /** See Engine.subscribe(). Batches that are already kept are handed over before this returns. */
+  /** See Engine.subscribe(). Retained batches are delivered before this returns. */
   subscribe(after: number, onBatch: Subscriber['onBatch'], onLost: Subscriber['onLost']): () => void {
     const subscriber: Subscriber = { onBatch, onLost }
     this.#subscribers.add(subscriber)
@@ -152,25 +156,25 @@ export class ChangeLog {
   }
 
   /**
-   * Tells the subscriber in a turn of its own, because what it then throws must not look like a failure of the
+   * Notifies the subscriber in a microtask, so that an exception from its callback does not look like a failure of the
    * writer.
    */
   #lose(subscriber: Subscriber, error: unknown): void {
     if (this.#subscribers.delete(subscriber)) queueMicrotask(() => subscriber.onLost(error))
   }
 
-  /** Everything was replaced: nothing before `revision` can be followed, and every subscriber is told. */
+  /** Handles a replacement of the whole store: discards history before `revision` and notifies every subscriber. */
   replace(revision: number): void {
     this.#forget(revision)
     this.fail(storeError('STORE_REPLACED', { revision }))
   }
 
-  /** Tells every subscriber that nothing more will come, because the engine failed or began anew. */
+  /** Ends every subscription with an error, because the engine failed or restarted. */
   fail(error: unknown): void {
     for (const subscriber of [...this.#subscribers]) this.#lose(subscriber, error)
   }
 
-  /** Forgets the subscribers without telling them, because the engine closes. */
+  /** Drops all subscribers without notifying them, when the engine closes. */
   close(): void {
     this.#subscribers.clear()
     this.#forget(this.#revision)

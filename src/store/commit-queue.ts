@@ -1,17 +1,17 @@
 /**
- * Transactions that wait for the disk: bounded, first come first served, taken out many at a time.
+ * A bounded FIFO queue of transactions waiting to be committed in batches (group commit).
  *
- * One sync of the disk costs the same for one transaction as for a hundred, so all that gathered during one are batched
- * into the next. Pure memory.
+ * One fsync costs the same for one transaction as for a hundred, so the transactions that arrive during one fsync form
+ * the next batch. In memory only.
  */
 import type { CommitResult, Transaction } from './engine.ts'
 import { storeError } from './errors.ts'
 
-/** Transactions that may wait; a further one is refused with STORE_BUSY. */
+/** Maximum queued transactions. Further ones are rejected with STORE_BUSY (backpressure). */
 export const MAX_QUEUED_TRANSACTIONS = 4096
-/** Bytes of keys and values that may wait. */
+/** Maximum queued bytes of keys and values. */
 export const MAX_QUEUED_BYTES = 67_108_864
-/** Most transactions and bytes of one batch: bounds how long the first of them waits for the last. */
+/** Maximum transactions and bytes per batch, which bounds how long the first transaction waits for the last. */
 const MAX_FOLDED_TRANSACTIONS = 512
 const MAX_FOLDED_BYTES = 8_388_608
 
@@ -43,7 +43,7 @@ export class CommitQueue {
     this.#bytes += queued.bytes
   }
 
-  /** Takes out what the next batch holds; at least one transaction if there is any. */
+  /** Dequeues the next batch, with at least one transaction unless the queue is empty. */
   take(): { batch: readonly QueuedTransaction[]; bytes: number } {
     let count = 0
     let bytes = 0
@@ -58,7 +58,7 @@ export class CommitQueue {
     return { batch, bytes }
   }
 
-  /** Takes out those that `accepts` says yes to, asked in order; the first one in any case. */
+  /** Dequeues the transactions for which `accepts` returns true, in order. The first transaction is always included. */
   takeAccepted(accepts: (queued: QueuedTransaction) => boolean): readonly QueuedTransaction[] {
     const taken: QueuedTransaction[] = []
     const left: QueuedTransaction[] = []
@@ -72,19 +72,19 @@ export class CommitQueue {
     return taken
   }
 
-  /** Puts back what was taken out and not done, before all others; the limits do not hold for it. */
+  /** Requeues uncommitted transactions at the front, ignoring the limits. */
   putBack(queued: readonly QueuedTransaction[]): void {
     this.#queue = [...queued, ...this.#queue]
     for (const { bytes } of queued) this.#bytes += bytes
   }
 
-  /** Puts back one transaction behind all others; the limits do not hold for it. */
+  /** Requeues one transaction at the back, ignoring the limits. */
   putLast(queued: QueuedTransaction): void {
     this.#queue.push(queued)
     this.#bytes += queued.bytes
   }
 
-  /** Refuses all that waits. */
+  /** Rejects all queued transactions. */
   fail(error: unknown): void {
     const queue = this.#queue
     this.#queue = []

@@ -1,18 +1,21 @@
 /**
- * What the contract's tests share: short words for transactions, and a follower that holds what the stream left behind.
+ * Helpers for the engine contract tests: transaction builders, and a subscriber that mirrors the change stream.
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
 import type { ChangeBatch, Content, Engine, Loaded, StoredRecord, Transaction } from './engine.ts'
 
-/** An engine with an empty store. `reopen` closes it and opens the same data again; undefined: nothing is kept. */
+/**
+ * An engine with an empty store. `reopen` closes it and reopens the same data; it is undefined if the engine is not
+ * persistent.
+ */
 export interface EngineUnderTest {
   readonly engine: Engine
   readonly reopen?: () => Promise<Engine>
   readonly dispose: () => Promise<void>
 }
 
-/** Declares one test, which gets an engine of its own. */
+/** Declares one test, which gets a fresh engine. */
 export type Check = (criterion: string, body: (engine: Engine, under: EngineUnderTest) => Promise<void>) => void
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text)
@@ -23,11 +26,11 @@ export const drop = (key: string, expect?: number) => ({ key, value: null, expec
 
 export async function committed(engine: Engine, transaction: Transaction): Promise<number> {
   const result = await engine.commit(transaction)
-  assert.ok(result.ok, 'the transaction met a conflict')
+  assert.ok(result.ok, 'the transaction had a conflict')
   return result.revision
 }
 
-/** Records as replaceAll() takes them. */
+/** Wraps records as the input of replaceAll(). */
 export async function* inBatches(...batches: readonly (readonly Content[])[]): AsyncGenerator<readonly Content[]> {
   yield* batches
 }
@@ -44,7 +47,7 @@ export function refusal(code: string) {
   return (error: unknown) => codeOf(error) === code
 }
 
-/** What a follower of the stream holds: the least that a state does. */
+/** A minimal subscriber that applies the change stream to a map, as the state does. */
 export class Follower {
   readonly batches: ChangeBatch[] = []
   readonly records = new Map<string, StoredRecord>()

@@ -1,5 +1,5 @@
 /**
- * The contract's tests of limits and ends: what is refused, who holds a lease, what closing leaves.
+ * Engine contract tests for limits, leases and shutdown.
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
@@ -8,7 +8,7 @@ import type { Transaction } from './engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS } from './transaction.ts'
 
 export function checkRefusals(check: Check): void {
-  check('commit() refuses what no engine can take, and nothing is written', async (engine) => {
+  check('commit() rejects oversized and invalid transactions and writes nothing', async (engine) => {
     const keys = (count: number) => Array.from({ length: count }, (_, index) => `k${index}`)
     const tooLarge: Transaction[] = [
       { writes: keys(MAX_TRANSACTION_KEYS + 1).map((key) => put(key, '')) },
@@ -34,7 +34,7 @@ export function checkRefusals(check: Check): void {
     assert.deepEqual(await loaded(engine), before)
   })
 
-  check('commit() takes a transaction that is exactly as large as allowed', async (engine) => {
+  check('commit() accepts a transaction of exactly the maximum size', async (engine) => {
     const key = 'k'.repeat(MAX_KEY_BYTES)
     await committed(engine, { writes: [{ key, value: new Uint8Array(MAX_TRANSACTION_BYTES - MAX_KEY_BYTES) }] })
     const full = Array.from({ length: MAX_TRANSACTION_KEYS }, (_, index) => put(`k${index}`, 'x', 0))
@@ -42,34 +42,35 @@ export function checkRefusals(check: Check): void {
     assert.equal((await loaded(engine)).records.length, MAX_TRANSACTION_KEYS + 1)
   })
 
-  check(
-    'commit() of as many keys as allowed is all or nothing, and names those that are not as expected',
-    async (engine) => {
-      const keys = Array.from({ length: MAX_TRANSACTION_KEYS }, (_, index) => `k${index}`)
-      const first = await committed(engine, { writes: keys.map((key) => put(key, '1', 0)) })
-      const second = await committed(engine, { writes: [put('k7', '2'), put('k1000', '2')] })
-      const before = await loaded(engine)
-      const { follower } = follow(engine, second)
-      for (const transaction of [
-        { writes: keys.map((key) => put(key, '3', first)) },
-        { writes: [put('other', '3')], conditions: keys.map((key) => ({ key, expect: first })) },
-      ]) {
-        const result = await engine.commit(transaction)
-        assert.deepEqual(result.ok || result.conflicts, ['k7', 'k1000'])
-      }
-      assert.deepEqual(await loaded(engine), before)
-      const changed = new Set(['k7', 'k1000'])
-      const third = await committed(engine, { writes: keys.map((key) => drop(key, changed.has(key) ? second : first)) })
-      assert.deepEqual((await loaded(engine)).records, [])
-      assert.deepEqual(
-        follower.batches.map(({ revision, changes }) => [revision, changes.length]),
-        [[third, MAX_TRANSACTION_KEYS]],
-      )
-      assert.equal(await committed(engine, { writes: keys.map((key) => drop(key)) }), third, 'nothing was there')
-    },
-  )
+  check('commit() of the maximum number of keys is atomic and reports the conflicting keys', async (engine) => {
+    const keys = Array.from({ length: MAX_TRANSACTION_KEYS }, (_, index) => `k${index}`)
+    const first = await committed(engine, { writes: keys.map((key) => put(key, '1', 0)) })
+    const second = await committed(engine, { writes: [put('k7', '2'), put('k1000', '2')] })
+    const before = await loaded(engine)
+    const { follower } = follow(engine, second)
+    for (const transaction of [
+      { writes: keys.map((key) => put(key, '3', first)) },
+      { writes: [put('other', '3')], conditions: keys.map((key) => ({ key, expect: first })) },
+    ]) {
+      const result = await engine.commit(transaction)
+      assert.deepEqual(result.ok || result.conflicts, ['k7', 'k1000'])
+    }
+    assert.deepEqual(await loaded(engine), before)
+    const changed = new Set(['k7', 'k1000'])
+    const third = await committed(engine, { writes: keys.map((key) => drop(key, changed.has(key) ? second : first)) })
+    assert.deepEqual((await loaded(engine)).records, [])
+    assert.deepEqual(
+      follower.batches.map(({ revision, changes }) => [revision, changes.length]),
+      [[third, MAX_TRANSACTION_KEYS]],
+    )
+    assert.equal(
+      await committed(engine, { writes: keys.map((key) => drop(key)) }),
+      third,
+      'deleting missing keys changes nothing',
+    )
+  })
 
-  check('commit() of many keys beside small ones: each sees all of the others or nothing', async (engine) => {
+  check('commit() isolates large transactions from concurrent small ones', async (engine) => {
     const keys = Array.from({ length: 200 }, (_, index) => `k${index}`)
     let revision = await committed(engine, { writes: keys.map((key) => put(key, '0', 0)) })
     const { follower } = follow(engine, revision)
@@ -78,7 +79,7 @@ export function checkRefusals(check: Check): void {
       const large = { writes: keys.map((key) => put(key, `${round}`, revision)) }
       const [one, other] = await Promise.all([engine.commit(large), engine.commit(large)])
       const won = one.ok ? one : other
-      assert.ok(won.ok && one.ok !== other.ok, 'one of two that expect the same')
+      assert.ok(won.ok && one.ok !== other.ok, 'exactly one of two conflicting transactions wins')
       revision = won.revision
     }
     await Promise.all(small)
@@ -89,26 +90,29 @@ export function checkRefusals(check: Check): void {
     )
   })
 
-  check('commit() refuses with STORE_BUSY when too much waits, and all that it took happens', async (engine) => {
-    const tries = Array.from({ length: 6_000 }, (_, index) => engine.commit({ writes: [put(`k/${index}`, 'x')] }))
-    const results = await Promise.allSettled(tries)
-    const refused = results.filter((result) => result.status === 'rejected')
-    assert.ok(refused.length > 0)
-    for (const { reason } of refused) assert.equal(codeOf(reason), 'STORE_BUSY')
-    assert.equal((await loaded(engine)).records.length, results.length - refused.length)
-  })
+  check(
+    'commit() rejects with STORE_BUSY when the queue is full, and commits everything it accepted',
+    async (engine) => {
+      const tries = Array.from({ length: 6_000 }, (_, index) => engine.commit({ writes: [put(`k/${index}`, 'x')] }))
+      const results = await Promise.allSettled(tries)
+      const refused = results.filter((result) => result.status === 'rejected')
+      assert.ok(refused.length > 0)
+      for (const { reason } of refused) assert.equal(codeOf(reason), 'STORE_BUSY')
+      assert.equal((await loaded(engine)).records.length, results.length - refused.length)
+    },
+  )
 }
 
 export function checkLeases(check: Check): void {
   const as = (holder: string) => ({ ttlMs: 1_000, holder })
 
-  check('lease() has one holder at a time, and goes on to the next', async (engine) => {
+  check('lease() has one holder at a time and passes to the next waiter', async (engine) => {
     const one = engine.lease('leader', as('one'))
     const two = engine.lease('leader', as('two'))
     assert.equal(await one.holder(), undefined)
     const duty = await one.acquire()
     assert.equal(await two.holder(), 'one')
-    assert.equal(await one.acquire(), duty, 'the holder asks again')
+    assert.equal(await one.acquire(), duty, 'the holder acquires the lease again')
     let granted = false
     const waiting = two.acquire().then((signal) => {
       granted = true
@@ -123,7 +127,7 @@ export function checkLeases(check: Check): void {
     assert.equal(await one.holder(), 'two')
   })
 
-  check('lease() stops waiting when its caller does', async (engine) => {
+  check('lease() stops waiting when the caller aborts', async (engine) => {
     const one = engine.lease('leader', as('one'))
     const two = engine.lease('leader', as('two'))
     await one.acquire()
@@ -139,7 +143,7 @@ export function checkLeases(check: Check): void {
 }
 
 export function checkEnds(check: Check): void {
-  check('close() finishes what was queued, then refuses, and ends every duty', async (engine) => {
+  check('close() commits queued transactions, rejects later ones, and releases every lease', async (engine) => {
     const duty = await engine.lease('leader', { ttlMs: 1_000, holder: 'one' }).acquire()
     const waiting = engine.lease('leader', { ttlMs: 1_000, holder: 'two' }).acquire()
     const ended = assert.rejects(waiting, refusal('STORE_CLOSED'))
@@ -154,7 +158,7 @@ export function checkEnds(check: Check): void {
     await assert.rejects(engine.barrier(), refusal('STORE_CLOSED'))
   })
 
-  check('what was answered is there after close() and opening again, and revisions go on', async (engine, under) => {
+  check('acknowledged writes survive close() and reopening, and revisions keep increasing', async (engine, under) => {
     if (!under.reopen) return
     await committed(engine, { writes: [put('a', '1'), put('b', '1')] })
     await committed(engine, { writes: [put('a', '2')] })
@@ -163,7 +167,7 @@ export function checkEnds(check: Check): void {
     const again = await under.reopen()
     const after = await loaded(again)
     assert.deepEqual(after.records, [])
-    assert.ok(after.revision >= last, 'deletes and a restart took the revision back')
+    assert.ok(after.revision >= last, 'the revision decreased after deletes and a restart')
     const next = await committed(again, { writes: [put('a', '3', 0)] })
     assert.ok(next > last && last > before.revision)
     const lost = await new Promise((resolve) => again.subscribe(before.revision - 1, () => {}, resolve))

@@ -1,5 +1,5 @@
 /**
- * The contract's tests of replacing everything: all or nothing, for the stored records, for writers and for followers.
+ * Engine contract tests for replaceAll(): it is atomic for stored records, writers and subscribers.
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
@@ -8,7 +8,7 @@ import type { CommitResult, Content, Engine } from './engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES } from './transaction.ts'
 
 export function checkReplacements(check: Check): void {
-  check('replaceAll() leaves what it was given and nothing else, as of one new revision', async (engine) => {
+  check('replaceAll() stores exactly the given records at one new revision', async (engine) => {
     const before = await committed(engine, { writes: [put('a', 'old'), put('b', 'old'), put('meta/x', 'old')] })
     const { generation } = await loaded(engine)
     const given = inBatches([content('b', 'new'), content('c', '')], [], [content('meta/y', 'new')])
@@ -31,21 +31,24 @@ export function checkReplacements(check: Check): void {
     assert.equal(last.generation, after.generation)
   })
 
-  check('replaceAll() takes more than one transaction holds, and keeps it over a restart', async (engine, under) => {
-    const records = Array.from({ length: 3_000 }, (_, index) => content(`k/${10_000 + index}`, `value ${index}`))
-    const largest = { key: 'l'.repeat(MAX_KEY_BYTES), value: new Uint8Array(MAX_TRANSACTION_BYTES - MAX_KEY_BYTES) }
-    await committed(engine, { writes: [put('k/10000', 'old'), put('old', 'old')] })
-    const { revision } = await engine.replaceAll(inBatches(records.slice(0, 1_700), records.slice(1_700), [largest]))
-    const expected = [...records, largest].map(({ key }) => key)
-    const keysOf = async (of: Engine) => (await loaded(of)).records.map(({ key }) => key)
-    assert.deepEqual(await keysOf(engine), expected)
-    if (!under.reopen) return
-    const again = await under.reopen()
-    assert.deepEqual(await keysOf(again), expected)
-    assert.ok((await committed(again, { writes: [put('next', '')] })) > revision)
-  })
+  check(
+    'replaceAll() accepts more data than one transaction, and the data survives a restart',
+    async (engine, under) => {
+      const records = Array.from({ length: 3_000 }, (_, index) => content(`k/${10_000 + index}`, `value ${index}`))
+      const largest = { key: 'l'.repeat(MAX_KEY_BYTES), value: new Uint8Array(MAX_TRANSACTION_BYTES - MAX_KEY_BYTES) }
+      await committed(engine, { writes: [put('k/10000', 'old'), put('old', 'old')] })
+      const { revision } = await engine.replaceAll(inBatches(records.slice(0, 1_700), records.slice(1_700), [largest]))
+      const expected = [...records, largest].map(({ key }) => key)
+      const keysOf = async (of: Engine) => (await loaded(of)).records.map(({ key }) => key)
+      assert.deepEqual(await keysOf(engine), expected)
+      if (!under.reopen) return
+      const again = await under.reopen()
+      assert.deepEqual(await keysOf(again), expected)
+      assert.ok((await committed(again, { writes: [put('next', '')] })) > revision)
+    },
+  )
 
-  check('replaceAll() by nothing empties the store, and revisions go on', async (engine) => {
+  check('replaceAll() with no records empties the store, and revisions keep increasing', async (engine) => {
     const before = await committed(engine, { writes: [put('a', '1')] })
     const { revision } = await engine.replaceAll(inBatches())
     assert.ok(revision > before)
@@ -53,7 +56,7 @@ export function checkReplacements(check: Check): void {
     assert.deepEqual([after.records, after.revision], [[], revision])
   })
 
-  check('replaceAll() that fails on the way changes nothing, and nobody notices', async (engine) => {
+  check('replaceAll() that fails midway changes nothing and does not affect subscribers', async (engine) => {
     await committed(engine, { writes: [put('a', '1'), put('z', '1')] })
     const before = await loaded(engine)
     const { follower } = follow(engine, before.revision)
@@ -82,26 +85,29 @@ export function checkReplacements(check: Check): void {
     assert.equal(follower.batches.length, 1)
   })
 
-  check('replaceAll() ends every subscription before it resolves, and none can begin before it', async (engine) => {
-    const before = await committed(engine, { writes: [put('a', '1')] })
-    const followers = [follow(engine, before).follower, follow(engine, before).follower]
-    const { revision } = await engine.replaceAll(inBatches([content('a', '1')]))
-    for (const { lost, batches } of followers) {
-      assert.equal(codeOf(lost), 'STORE_REPLACED')
-      assert.equal(batches.length, 0, 'a replacement is no batch')
-    }
-    const late = await new Promise((resolve) => engine.subscribe(before, () => {}, resolve))
-    assert.ok(['STORE_HISTORY_GONE', 'STORE_REPLACED'].includes(codeOf(late) ?? ''))
-    const { follower } = follow(engine, revision)
-    const next = await committed(engine, { writes: [put('a', '2')] })
-    assert.deepEqual(
-      follower.batches.map((batch) => batch.revision),
-      [next],
-    )
-    assert.equal(followers[0]?.batches.length, 0)
-  })
+  check(
+    'replaceAll() ends every subscription before it resolves, and none can start at an earlier revision',
+    async (engine) => {
+      const before = await committed(engine, { writes: [put('a', '1')] })
+      const followers = [follow(engine, before).follower, follow(engine, before).follower]
+      const { revision } = await engine.replaceAll(inBatches([content('a', '1')]))
+      for (const { lost, batches } of followers) {
+        assert.equal(codeOf(lost), 'STORE_REPLACED')
+        assert.equal(batches.length, 0, 'a replacement is not delivered as a batch')
+      }
+      const late = await new Promise((resolve) => engine.subscribe(before, () => {}, resolve))
+      assert.ok(['STORE_HISTORY_GONE', 'STORE_REPLACED'].includes(codeOf(late) ?? ''))
+      const { follower } = follow(engine, revision)
+      const next = await committed(engine, { writes: [put('a', '2')] })
+      assert.deepEqual(
+        follower.batches.map((batch) => batch.revision),
+        [next],
+      )
+      assert.equal(followers[0]?.batches.length, 0)
+    },
+  )
 
-  check('replaceAll() leaves each racing transaction whole: before it, after it, or refused', async (engine) => {
+  check('replaceAll() keeps each concurrent transaction atomic: before it, after it, or rejected', async (engine) => {
     const tries: { readonly keys: readonly string[]; readonly done: Promise<CommitResult> }[] = []
     const attempt = (name: string) => {
       const keys = [`try/${name}/a`, `try/${name}/b`]
@@ -128,20 +134,20 @@ export function checkReplacements(check: Check): void {
       const there = keys.filter((key) => stored.has(key)).length
       if (result.status === 'rejected') {
         assert.equal(codeOf(result.reason), 'STORE_REPLACED')
-        assert.equal(there, 0, `${keys[0]} was refused and is there`)
+        assert.equal(there, 0, `${keys[0]} was rejected but is stored`)
       } else {
         assert.ok(result.value.ok)
-        assert.equal(there, result.value.revision > revision ? 2 : 0, `${keys[0]} is there by half, or gone`)
+        assert.equal(there, result.value.revision > revision ? 2 : 0, `${keys[0]} is partly stored or lost`)
         assert.notEqual(result.value.revision, revision)
       }
       const outcome = result.status === 'rejected' ? 'refused' : there > 0 ? 'after' : 'before'
       outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1)
     }
     assert.equal([...stored].filter((key) => key.startsWith('new/')).length, 20)
-    assert.equal(outcomes.get('after'), 50, 'what is handed in afterwards is not refused')
+    assert.equal(outcomes.get('after'), 50, 'transactions submitted afterwards are not rejected')
   })
 
-  check('replaceAll() twice at a time: the later one stays, whole', async (engine) => {
+  check('two concurrent replaceAll() calls leave exactly the records of the later one', async (engine) => {
     const of = (name: string) => Array.from({ length: 200 }, (_, index) => content(`k/${1_000 + index}`, name))
     const [one, two] = await Promise.all([
       engine.replaceAll(inBatches(of('one'), [content('one', '')])),
@@ -157,7 +163,7 @@ export function checkReplacements(check: Check): void {
     )
   })
 
-  check('replaceAll() keeps leases', async (engine) => {
+  check('replaceAll() preserves leases', async (engine) => {
     const lease = engine.lease('leader', { ttlMs: 5_000, holder: 'one' })
     const duty = await lease.acquire()
     await engine.replaceAll(inBatches([content('a', '1')]))
@@ -169,7 +175,7 @@ export function checkReplacements(check: Check): void {
     )
   })
 
-  check('replaceAll() is refused once the engine is closed', async (engine) => {
+  check('replaceAll() is rejected after the engine is closed', async (engine) => {
     await engine.close()
     await assert.rejects(engine.replaceAll(inBatches()), refusal('STORE_CLOSED'))
   })

@@ -1,16 +1,16 @@
 /**
- * The contract's tests of transactions: what a commit leaves behind, and when it leaves nothing.
+ * Engine contract tests for transactions: revisions, atomicity and conflicts.
  */
 import assert from 'node:assert/strict'
 import { type Check, committed, drop, follow, loaded, plain, put, textOf } from './contract-fixture.ts'
 import { MAX_TRANSACTION_KEYS } from './transaction.ts'
 
 export function checkTransactions(check: Check): void {
-  check('load() of an empty store hands over nothing', async (engine) => {
+  check('load() of an empty store returns no records', async (engine) => {
     assert.deepEqual((await loaded(engine)).records, [])
   })
 
-  check('commit() gives create and mod revisions, and a key made again begins anew', async (engine) => {
+  check('commit() assigns create and mod revisions, and a recreated key gets a new create revision', async (engine) => {
     const first = await committed(engine, { writes: [put('a', '1'), put('b', '1')] })
     const second = await committed(engine, { writes: [put('a', '2')] })
     assert.ok(second > first)
@@ -26,7 +26,7 @@ export function checkTransactions(check: Check): void {
     assert.deepEqual(plain((await loaded(engine)).records)[0], ['a', '3', fourth, fourth])
   })
 
-  check('commit() that changes nothing keeps the revision and makes no batch', async (engine) => {
+  check('commit() that changes nothing keeps the revision and emits no batch', async (engine) => {
     const revision = await committed(engine, { writes: [put('a', '1')] })
     const { follower } = follow(engine, revision)
     assert.equal(await committed(engine, { writes: [] }), revision)
@@ -40,7 +40,7 @@ export function checkTransactions(check: Check): void {
     )
   })
 
-  check('commit() keeps any text as key and any bytes as value', async (engine) => {
+  check('commit() stores any text as key and any bytes as value', async (engine) => {
     const keys = ['a', 'a\0', 'a\0b', 'a/', 'é', 'z', '\u{10ffff}', '\uffff', ' ', 'a/b', '"\'%_;--']
     await committed(engine, { writes: keys.map((key) => put(key, `value of ${key}`)) })
     const all = Uint8Array.from({ length: 256 }, (_, index) => index)
@@ -58,7 +58,7 @@ export function checkTransactions(check: Check): void {
     assert.equal(values.get('empty')?.byteLength, 0)
   })
 
-  check('load() hands over more records than one batch holds, once each', async (engine) => {
+  check('load() returns each record once across several batches', async (engine) => {
     const keys = Array.from({ length: 2_500 }, (_, index) => `key/${String(index).padStart(5, '0')}`)
     const jobs: Promise<number>[] = []
     for (let at = 0; at < keys.length; at += MAX_TRANSACTION_KEYS) {
@@ -75,7 +75,7 @@ export function checkTransactions(check: Check): void {
 }
 
 export function checkExpectations(check: Check): void {
-  check('commit() names every conflict and writes nothing', async (engine) => {
+  check('commit() reports every conflict and writes nothing', async (engine) => {
     const first = await committed(engine, { writes: [put('a', '1'), put('b', '1')] })
     const before = await loaded(engine)
     const { follower } = follow(engine, before.revision)
@@ -106,7 +106,7 @@ export function checkExpectations(check: Check): void {
     )
   })
 
-  check('commit() lets one of many that wait together win a key', async (engine) => {
+  check('commit() lets exactly one of many concurrent transactions win a key', async (engine) => {
     const tries = Array.from({ length: 32 }, (_, index) =>
       engine.commit({ writes: [put('lock', String(index), 0), put(`by/${index}`, 'x')] }),
     )
@@ -117,7 +117,7 @@ export function checkExpectations(check: Check): void {
     assert.deepEqual(
       records.map((record) => record.key),
       [`by/${winners[0]}`, 'lock'],
-      'a loser left something behind',
+      'a losing transaction wrote a key',
     )
   })
 

@@ -1,6 +1,6 @@
 /**
- * What the tests of kills share, over both engines: victims that are killed, what they had answered, and whether the
- * store has it.
+ * Helpers for the crash tests of both engines: kill a writer process, then verify that the store has every write it
+ * acknowledged.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -15,7 +15,7 @@ export const WRITER = fileURLToPath(new URL('./crash-writer.ts', import.meta.url
 
 export interface Answered {
   readonly lines: number
-  /** Writer → its last round that was answered. */
+  /** The last acknowledged round of each writer. */
   readonly rounds: ReadonlyMap<string, number>
   readonly revision: number
 }
@@ -33,9 +33,9 @@ export function readAnswers(output: string): Answered {
 }
 
 /**
- * Lets a victim run for `stormMs` after its first answer, kills it, and returns all that it had answered.
+ * Runs a writer process for `stormMs` after its first acknowledged write, kills it, and returns its output.
  *
- * @param beside - harm that is done right before
+ * @param beside - an additional fault to inject just before the kill
  */
 export async function storm(
   program: string,
@@ -55,11 +55,14 @@ export async function storm(
   await sleep(systemClock, stormMs)
   await beside?.()
   child.kill('SIGKILL')
-  assert.equal(await closed, 'SIGKILL', 'the victim ended by itself')
+  assert.equal(await closed, 'SIGKILL', 'the process exited before it was killed')
   return output
 }
 
-/** Everything that writers were answered is there, each transaction whole, and revisions have not gone back. */
+/**
+ * Verifies that every acknowledged write is stored, that transactions are atomic, and that the revision has not
+ * decreased.
+ */
 export async function verifyWrites(engine: Engine, answered: Answered): Promise<void> {
   const stored = new Map<string, string>()
   const { revision } = await engine.load((batch) => {
@@ -68,18 +71,18 @@ export async function verifyWrites(engine: Engine, answered: Answered): Promise<
   assert.ok(revision >= answered.revision, `revision went back from ${answered.revision} to ${revision}`)
   for (const [writer, round] of answered.rounds) {
     const kept = Number(stored.get(`w/${writer}`))
-    assert.ok(kept >= round, `writer ${writer} was answered round ${round} and the store has ${kept}`)
+    assert.ok(kept >= round, `writer ${writer} had round ${round} acknowledged, but the store has ${kept}`)
     const own = [...stored.keys()].filter((key) => key.startsWith(`log/${writer}/`)).sort()
     const whole = [kept - 1, kept].filter((log) => log > 0).map((log) => `log/${writer}/${log}`)
-    assert.deepEqual(own, whole.sort(), 'half a transaction is there')
+    assert.deepEqual(own, whole.sort(), 'a transaction is only partly stored')
     assert.equal(stored.get(`log/${writer}/${kept}`), String(kept))
   }
 }
 
 /**
- * One generation of the replacer is there, whole, and it is the last that was answered or the one after.
+ * Verifies that the store holds exactly one complete generation: the last one acknowledged, or the next.
  *
- * @returns whether it is the last that was answered
+ * @returns whether it is the last acknowledged generation
  */
 export async function verifyReplacement(engine: Engine, output: string): Promise<boolean> {
   const [answered = 0, revision = 0] = (output.split('\n').at(-2) ?? '').split(' ').map(Number)
@@ -88,7 +91,10 @@ export async function verifyReplacement(engine: Engine, output: string): Promise
     for (const { key, value } of batch) stored.push(`${key} ${Buffer.from(value).toString().trim()}`)
   })
   const kept = stored.length - RECORDS
-  assert.ok(kept === answered || kept === answered + 1, `generation ${kept} is there and ${answered} was answered`)
+  assert.ok(
+    kept === answered || kept === answered + 1,
+    `generation ${kept} is stored, but ${answered} was acknowledged`,
+  )
   const whole = [...generation(kept)].flat().map(({ key }) => `${key} ${kept}`)
   assert.deepEqual(stored, whole, 'two generations are mixed')
   assert.ok(loaded.revision >= revision)

@@ -1,8 +1,9 @@
 /**
- * The victim of crash.test.ts that replaces everything, over and over, and says each generation that was answered on its
+ * A process that crash.test.ts kills. It calls replaceAll() in a loop and prints each acknowledged generation to
  * standard output.
  *
- * Generation g is `RECORDS + g` records of g, several batches of them, so that a mixture of two shows.
+ * Generation g consists of `RECORDS + g` records with the value g, in several batches, so that a mix of two generations
+ * is detectable.
  */
 import { writeSync } from 'node:fs'
 import { argv } from 'node:process'

@@ -1,5 +1,5 @@
 /**
- * What the victims of kills write to: a directory for the embedded engine, or a prefix in etcd for one of its servers.
+ * Opens the store for a crash test process: a directory for the embedded engine, or an etcd prefix and server name.
  *
  * Arguments: `DIRECTORY`, or `PREFIX SERVER ENDPOINT…`.
  */
@@ -13,7 +13,7 @@ const KEEP_ALIVE_MS = 60_000
 export function openVictim(args: readonly string[]): Promise<Engine> {
   const [place = '', writer, ...endpoints] = args
   if (writer === undefined) return openSqlite({ directory: place })
-  // The engine's own timers keep no process alive, and between two attempts there is no socket that does.
+  // The engine's timers are unref'd and no socket is open between retries, so the process would otherwise exit.
   setInterval(() => {}, KEEP_ALIVE_MS)
   return openEtcd({
     endpoints,

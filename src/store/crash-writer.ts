@@ -1,9 +1,9 @@
 /**
- * The victim of crash.test.ts: a process that writes from 16 sides as fast as it can and says each answered write on
- * its standard output. Writes `kill -9` may cut off at any byte, so every line ends in a newline and counts only whole.
+ * A process that crash.test.ts kills. It runs 16 concurrent writers at full speed and prints each acknowledged write to
+ * standard output. `kill -9` can cut the output at any byte, so only lines that end in a newline count.
  *
- * Line: writer, round, revision. Writer w keeps `w/<writer>` = round by compare-and-set, adds `log/<writer>/<round>` and
- * deletes the one before the last, all in one transaction.
+ * Each line is: writer, round, revision. In one transaction, a writer sets `w/<writer>` to the round by
+ * compare-and-set, adds `log/<writer>/<round>`, and deletes the log entry from two rounds earlier.
  */
 import { writeSync } from 'node:fs'
 import { argv } from 'node:process'
@@ -12,7 +12,7 @@ import { openVictim } from './crash-store.ts'
 const WRITERS = 16
 
 const engine = await openVictim(argv.slice(2))
-/** Tells servers of one store apart. */
+/** Distinguishes the servers that share one store. */
 const server = argv[3] ?? ''
 const rounds = new Map<string, { round: number; modRevision: number }>()
 await engine.load((batch) => {
@@ -34,7 +34,7 @@ async function write(writer: string): Promise<void> {
         { key: `log/${writer}/${round - 2}`, value: null },
       ],
     })
-    if (!result.ok) throw new Error(`writer ${writer} met a conflict on ${result.conflicts.join(', ')}`)
+    if (!result.ok) throw new Error(`writer ${writer} had a conflict on ${result.conflicts.join(', ')}`)
     modRevision = result.revision
     writeSync(1, `${writer} ${round} ${result.revision}\n`)
   }

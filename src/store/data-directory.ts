@@ -1,10 +1,9 @@
 /**
- * The directory that holds the store: made 0700, used by one engine at a time, with its owner's process id beside it.
+ * The store's data directory: created with mode 0700, used by one engine at a time, and holding the owner's PID file.
  *
- * The lock itself is SQLite's (sqlite-database.ts): the system drops it when the process dies, however it dies. The
- * file with the process id only lets the next one say who is in the way. Inside one process the lock needs the registry
- * below: POSIX drops all of a process's locks on a file as soon as it closes any descriptor of it, and looking at the
- * file's header does that.
+ * The lock itself is SQLite's (sqlite-database.ts), and the OS releases it however the process dies. The PID file only
+ * lets the next process report who holds the lock. Within one process, the registry below is needed too: POSIX releases
+ * all of a process's locks on a file when it closes any descriptor for that file, which reading the file header does.
  */
 import { accessSync, constants, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,13 +19,16 @@ const claimed = new Set<string>()
 
 /** A directory that this process has claimed for one engine. */
 export interface DataDirectory {
-  /** The path of the database's file, which need not exist yet. */
+  /** The path of the database file, which may not exist yet. */
   readonly path: string
-  /** Writes who has it open, once the lock is held. */
+  /** Writes the PID file. Call it once the lock is held. */
   nameOwner(): void
-  /** Returns who has it open, in the words of an error: "process 4711". */
+  /** Describes the lock holder for an error message: "process 4711". */
   owner(): string
-  /** Lets another engine of this process have it. `held`: this one had the lock, so the owner's name is its own. */
+  /**
+   * Releases the directory for other engines in this process. Pass `held` if this engine held the lock and so owns the
+   * PID file.
+   */
   release(held: boolean): void
 }
 
@@ -54,20 +56,20 @@ function writeOwner(file: string): void {
   try {
     writeFileSync(file, `${pid}\n`, { mode: 0o600 })
   } catch {
-    // The file only informs others: a store on a full disk must open without it, to be read.
+    // The PID file is only informational. A store on a full disk must still open for reading.
   }
 }
 
 /**
- * Makes the directory where it is missing and takes it for this process.
+ * Creates the directory if needed and claims it for this process.
  *
- * @throws STORE_UNWRITABLE; STORE_LOCKED when this very process has it open
+ * @throws STORE_UNWRITABLE; STORE_LOCKED if this process already has it open
  */
 export function claimDirectory(directory: string): DataDirectory {
   const place = makeDirectory(directory)
   const path = join(place, DATABASE_FILE)
   const ownerFile = join(place, OWNER_FILE)
-  if (claimed.has(place)) throw storeError('STORE_LOCKED', { path, reason: `process ${pid}, which is this one` })
+  if (claimed.has(place)) throw storeError('STORE_LOCKED', { path, reason: `process ${pid} (this process)` })
   claimed.add(place)
   return {
     path,

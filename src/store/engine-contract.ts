@@ -1,8 +1,8 @@
 /**
- * The contract of engine.ts as tests: `engineContract(name, open)` runs the same ones against every engine.
+ * The contract of engine.ts as a test suite: `engineContract(name, open)` runs the same tests against every engine.
  *
- * Not a test by itself: each engine's test file calls it. Engines may be shared with other writers and may not begin
- * at revision 0, so the tests compare revisions and never expect a number.
+ * Each engine's test file calls it. An engine may be shared with other writers and may not start at revision 0, so the
+ * tests compare revisions instead of expecting fixed numbers.
  */
 import { test } from 'node:test'
 import type { Check, EngineUnderTest } from './contract-fixture.ts'

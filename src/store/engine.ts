@@ -1,20 +1,21 @@
 /**
- * The contract between Hanse and what keeps its data: transactions on ordered keys, and one stream of what they changed.
+ * The storage engine interface: transactions on ordered keys, and one stream of the resulting changes.
  *
- * It has the shape of etcd (compare, put, delete, watch, lease), because the engine for several servers is etcd; the
- * embedded engine (sqlite-engine.ts) keeps the same promises. `engineContract()` in engine-contract.ts is the same text
- * as a test suite: an engine that passes it may stand here. Nothing above this folder knows which engine runs.
+ * It is modelled on etcd (compare, put, delete, watch, lease), because etcd is the engine for high availability. The
+ * embedded engine (sqlite-engine.ts) gives the same guarantees. `engineContract()` in engine-contract.ts tests this
+ * contract, and any engine that passes can be used. Code outside this directory does not know which engine is running.
  *
- * Promises, beyond the types:
- * - A transaction happens whole or not at all, and `commit()` resolves when it is durable.
- * - Revisions only grow: over deletes, restarts and crashes. They may have gaps. A transaction has a higher revision
- *   than all that were answered before it was handed in; two that were waiting together may share one.
- * - Before `commit()` resolves, every subscriber has been handed all batches up to its revision. A state that is fed by
- *   the stream is therefore up to date when the writer goes on.
- * - A transaction that changes nothing (empty, or it deletes what is not there) makes no batch; its answer has the
- *   revision that the store was at. A put of the value that is already there is a change.
- * - Keys are text without lone surrogates, ordered by their UTF-8 bytes.
- * - Bytes that were handed in or out are shared, not copied: nobody changes them afterwards.
+ * Guarantees beyond the types:
+ * - A transaction is atomic, and `commit()` resolves once it is durable.
+ * - Revisions only increase, across deletes, restarts and crashes, and may have gaps. A transaction has a higher
+ *   revision than all transactions acknowledged before it was submitted. Transactions in one batch may share a
+ *   revision.
+ * - Before `commit()` resolves, every subscriber has received all batches up to its revision. State built from the
+ *   stream is therefore current when the writer continues.
+ * - A transaction that changes nothing (it is empty or deletes missing keys) emits no batch and returns the current
+ *   revision. A put of an unchanged value counts as a change.
+ * - Keys are strings without lone surrogates, ordered by their UTF-8 bytes.
+ * - Byte arrays passed in or out are shared, not copied, and must not be mutated afterwards.
  */
 
 /** One key that a transaction writes. */
@@ -22,9 +23,12 @@ export interface Write {
   readonly key: string
   /** null deletes the key. */
   readonly value: Uint8Array | null
-  /** The mod revision the key must have, 0 if it must not exist; undefined sets no condition. */
+  /** The required mod revision of the key: 0 if the key must not exist, undefined for no condition. */
   readonly expect?: number | undefined
-  /** What the value says, for the writer's own use: it comes back with the change if the engine still has it, and is not stored. */
+  /**
+   * The decoded value, to save the writer from decoding it again. It is not stored, but is attached to the change if
+   * the engine still has it.
+   */
   readonly record?: object | undefined
 }
 
@@ -35,147 +39,158 @@ export interface Condition {
 }
 
 /**
- * What is committed as a whole or not at all. A key may be in one of the lists, once; transaction.ts has the limits.
+ * An atomic set of writes and conditions. A key may appear only once across both lists. See transaction.ts for limits.
  */
 export interface Transaction {
   readonly writes: readonly Write[]
   readonly conditions?: readonly Condition[]
 }
 
-/** What a commit came to. `conflicts` has every key whose expectation did not hold: writes first, then conditions. */
+/**
+ * The outcome of a commit. `conflicts` lists every key whose expected revision did not match: writes first, then
+ * conditions.
+ */
 export type CommitResult =
   | { readonly ok: true; readonly revision: number }
   | { readonly ok: false; readonly conflicts: readonly string[] }
 
-/** A record as `load()` hands it over, with the revisions that made it and wrote it last. */
+/** A record as `load()` returns it, with its create and mod revisions. */
 export interface StoredRecord {
   readonly key: string
   readonly value: Uint8Array
-  /** The revision that made the key; a key that was deleted and made again has a new one. */
+  /** The revision that created the key. A key that is deleted and recreated gets a new one. */
   readonly createRevision: number
-  /** The revision that wrote it last. */
+  /** The revision of the last write. */
   readonly modRevision: number
 }
 
-/** What was loaded: all that was there at one revision. */
+/** The result of `load()`: a consistent snapshot at one revision. */
 export interface Loaded {
   readonly revision: number
-  /** Another one after everything was replaced, whoever did it and whether or not this process has heard of it. */
+  /** Changes whenever the whole store is replaced, by any server, even if this process was not notified. */
   readonly generation: number
 }
 
-/** What a key holds, without where it came from. */
+/** A key and its value, without revisions. */
 export interface Content {
   readonly key: string
   readonly value: Uint8Array
 }
 
-/** What a revision did to one key: it was written or deleted. */
+/** A write or deletion of one key at one revision. */
 export interface Change {
   readonly key: string
-  /** The new value, or null where the key was deleted. */
+  /** The new value, or null for a deletion. */
   readonly value: Uint8Array | null
-  /** The revision that made the key, or 0 for a deletion. */
+  /** The revision that created the key, or 0 for a deletion. */
   readonly createRevision: number
   readonly modRevision: number
   /** See Write. */
   readonly record?: object | undefined
 }
 
-/** All that one revision changed, each key once. */
+/** All changes of one revision, with each key at most once. */
 export interface ChangeBatch {
   readonly revision: number
   readonly changes: readonly Change[]
 }
 
-/** Who asks for a lease, and for how long its holder may be silent. */
+/** The holder name and TTL of a lease. */
 export interface LeaseOptions {
-  /** How long the others wait after the holder fell silent, in milliseconds. An engine with one process ignores it. */
+  /** How long other servers wait after the holder stops renewing, in milliseconds. Single-process engines ignore it. */
   readonly ttlMs: number
-  /** The name of the server that asks, by which the others know the holder. */
+  /** The name of the requesting server, which other servers see as the holder. */
   readonly holder: string
 }
 
-/** A duty that one server has at a time. Two leases of one name exclude each other, in one process too. */
+/**
+ * A named lock that one server holds at a time, as in leader election. Leases with the same name exclude each other,
+ * even within one process.
+ */
 export interface Lease {
   readonly name: string
   /**
-   * Waits until this lease is the holder. The duty runs under the returned signal: it is aborted when the lease is
-   * released or lost, or the engine closes.
+   * Waits until the lease is acquired. The returned signal is aborted when the lease is released or lost, or the engine
+   * closes.
    *
-   * @throws the reason of `signal` once that is aborted; STORE_CLOSED
+   * @throws the abort reason of `signal`; STORE_CLOSED
    */
   acquire(signal?: AbortSignal): Promise<AbortSignal>
-  /** Gives the duty up, or the wait for it; harmless where there is nothing to give up. */
+  /** Releases the lease or stops waiting for it. Does nothing if neither applies. */
   release(): Promise<void>
-  /** The holder's name, whoever it is. */
+  /** Returns the name of the current holder. */
   holder(): Promise<string | undefined>
 }
 
-/** A store of records by key; see the top of this file for what every engine promises. */
+/** A key-value store. See the file header for the guarantees that every engine gives. */
 export interface Engine {
-  /** 'sqlite', 'memory' or 'etcd': for people to read, not to branch on. */
+  /** 'sqlite', 'memory' or 'etcd'. For display only; do not branch on it. */
   readonly kind: string
 
   /**
-   * Hands over every record, in the order of their keys, as of one revision. Go on with `subscribe(revision)`.
-   * Writes wait meanwhile (or go on, where the engine can keep the picture still).
+   * Streams every record in key order, as of one revision. Continue with `subscribe(revision)`. Writes wait during the
+   * load, unless the engine can read from a snapshot.
    *
    * @throws STORE_CORRUPT, STORE_CLOSED, STORE_FAILED
    */
   load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<Loaded>
 
   /**
-   * Hands over every batch after `afterRevision`, in order and without a gap, beginning with those that exist already. `onLost`
-   * comes once and ends it: history is gone (STORE_HISTORY_GONE: load again), everything was replaced (STORE_REPLACED: load
-   * again), the engine failed, or `onBatch` threw. Closing the engine or calling the returned function ends it silently.
+   * Delivers every batch after `afterRevision`, in order and without gaps, starting with existing batches. `onLost` is
+   * called at most once and ends the subscription: history was compacted (STORE_HISTORY_GONE: reload), the store was
+   * replaced (STORE_REPLACED: reload), the engine failed, or `onBatch` threw. Closing the engine or calling the
+   * returned function ends it without `onLost`.
    */
   subscribe(afterRevision: number, onBatch: (batch: ChangeBatch) => void, onLost: (error: unknown) => void): () => void
 
   /**
-   * Compares and writes, all or nothing.
+   * Atomically checks the conditions and applies the writes.
    *
-   * @throws STORE_BUSY (nothing was tried), STORE_CONTENDED, STORE_REPLACED, STORE_TRANSACTION_TOO_LARGE,
-   *   STORE_TRANSACTION_INVALID, STORE_FULL, STORE_FAILED, STORE_CORRUPT, STORE_CLOSED: nothing was written, except that after
-   *   STORE_FAILED it is unknown
+   * @throws STORE_BUSY (nothing was attempted), STORE_CONTENDED, STORE_REPLACED, STORE_TRANSACTION_TOO_LARGE,
+   *   STORE_TRANSACTION_INVALID, STORE_FULL, STORE_FAILED, STORE_CORRUPT, STORE_CLOSED. Nothing was written, except
+   *   after STORE_FAILED, where the outcome is unknown.
    */
   commit(transaction: Transaction): Promise<CommitResult>
 
   /**
-   * Puts these records in the place of everything that is stored, all or nothing, also over a crash. They come in
-   * ascending order of their keys, as load() hands them over, each no larger than one transaction may be; afterwards
-   * all have the returned revision, which is higher than any before, as create and as mod revision.
+   * Atomically replaces the entire store with these records, even across a crash. Records must arrive in ascending key
+   * order, as from load(), and each must fit in one transaction. They all get the returned revision, which is higher
+   * than any earlier one, as both create and mod revision.
    *
-   * A transaction that was handed in and not done when it happens fails with STORE_REPLACED and wrote nothing. Every
-   * subscriber is lost with STORE_REPLACED, those of this engine before this resolves; nobody can follow from a
-   * revision before it. Leases are kept. Writes may wait meanwhile, so the records should be at hand.
+   * A transaction that is pending during the replacement fails with STORE_REPLACED and writes nothing. Every
+   * subscription ends with STORE_REPLACED (on this engine, before the call resolves), and none can start at an earlier
+   * revision. Leases are preserved. Writes may be blocked meanwhile, so the records should be readily available.
    *
-   * @throws what `records` throws; STORE_TRANSACTION_INVALID, STORE_TRANSACTION_TOO_LARGE, STORE_FULL, STORE_FAILED,
-   *   STORE_CLOSED: everything is as it was, except that after STORE_FAILED it is unknown which of the two is there
+   * @throws any error from `records`; STORE_TRANSACTION_INVALID, STORE_TRANSACTION_TOO_LARGE, STORE_FULL, STORE_FAILED,
+   *   STORE_CLOSED. The store is unchanged, except after STORE_FAILED, where it may hold either the old or the new
+   *   data.
    */
   replaceAll(records: AsyncIterable<readonly Content[]>): Promise<{ readonly revision: number }>
 
   /**
-   * Says that what is stored has the version of this release (version.ts): earlier ones refuse to open it from then on.
+   * Marks the store with this release's format version (version.ts), after which earlier releases cannot open it.
    *
    * @throws STORE_FULL, STORE_FAILED, STORE_CLOSED, STORE_UNREACHABLE
    */
   raiseVersion(): Promise<void>
 
-  /** The revision that a linearizable read must have seen: no lower than that of any transaction answered before. */
+  /**
+   * Returns the revision that a linearizable read must wait for: at least the revision of every acknowledged
+   * transaction.
+   */
   barrier(): Promise<number>
 
   /**
-   * How long ago, in milliseconds, it was last known that the stream lacks nothing that was answered to anyone; 0 for
-   * an engine that only one process writes.
+   * Milliseconds since the stream was last known to include every write acknowledged by any server. Always 0 for a
+   * single-process engine.
    */
   staleMs(): number
 
   lease(name: string, options: LeaseOptions): Lease
 
-  /** Finishes what is queued, refuses what comes later, gives all leases up. May be called more than once. */
+  /** Commits queued transactions, rejects later ones, and releases all leases. Idempotent. */
   close(): Promise<void>
 }
 
-/** Keys under this prefix hold facts about the store itself (schema of the state, index base); the state writes them. */
+/** Key prefix for metadata about the store itself (state schema, index base), which the state layer writes. */
 export const META_PREFIX = 'meta/'

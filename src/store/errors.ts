@@ -1,12 +1,12 @@
 /**
- * Errors of the store: transactions it refuses, data directories it will not open, engines that have failed.
+ * Store errors: rejected transactions, unusable data directories and failed engines.
  *
- * Messages name the path and what was found there; the hint says how to get on. Values and keys never appear in them:
- * a value may be a secret.
+ * Messages give the path and the problem, and hints say how to recover. They never include keys or values, because a
+ * value may be a secret.
  */
 import { type ErrorCode, errorTable, type HanseError } from '#base'
 
-/** What the engine's thread can report about a place on disk. */
+/** The facts of an error about a storage location, as the engine's thread reports them. */
 type PlaceFacts = { path: string; reason: string }
 
 const RESTORE = 'Move the directory aside and start with an empty one, then restore the last snapshot'
@@ -21,7 +21,7 @@ export const storeError = errorTable({
   STORE_CONTENDED: {
     status: 429,
     message: (facts: { seconds: number }) =>
-      `Cannot commit transaction: it has too many keys to be compared one by one, and other servers wrote all the time for ${facts.seconds} s`,
+      `Cannot commit transaction: it has too many keys for per-key comparison, and other servers wrote continuously for ${facts.seconds} s`,
     hint: () => 'Nothing was written: try again, or split it into transactions of at most 127 keys',
   },
   STORE_TRANSACTION_TOO_LARGE: {
@@ -37,13 +37,13 @@ export const storeError = errorTable({
   STORE_HISTORY_GONE: {
     status: 500,
     message: (facts: { after: number; from: number; to: number }) =>
-      `Cannot follow changes after revision ${facts.after}: revisions ${facts.from} to ${facts.to} are kept`,
-    hint: () => 'Load the whole state again',
+      `Cannot watch changes after revision ${facts.after}: only revisions ${facts.from} to ${facts.to} are retained`,
+    hint: () => 'Reload the full state',
   },
   STORE_REPLACED: {
     status: 503,
     message: (facts: { revision: number }) =>
-      `Cannot go on with the store: everything in it was replaced at revision ${facts.revision}, as by a restore`,
+      `Store operation aborted: all data was replaced at revision ${facts.revision}, for example by a snapshot restore`,
     hint: () => 'Try again: nothing was written',
   },
   STORE_CLOSED: {
@@ -65,7 +65,7 @@ export const storeError = errorTable({
     message: (facts: PlaceFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
     hint: ({ path }: PlaceFacts) =>
       /^https?:/.test(path)
-        ? 'Set store.etcd.prefix or store.etcd.endpoints to what is of this datacenter'
+        ? "Set store.etcd.prefix or store.etcd.endpoints to this datacenter's values"
         : 'Choose another data directory, or move this file away',
   },
   STORE_CORRUPT: {
@@ -81,62 +81,62 @@ export const storeError = errorTable({
   STORE_FULL: {
     status: 500,
     message: (facts: PlaceFacts) => `Cannot write store "${facts.path}": no space is left, ${facts.reason}`,
-    hint: () => 'Free space on the disk or raise the size limit; reads go on, and writes as soon as there is space',
+    hint: () => 'Free disk space or raise the size limit; reads continue, and writes resume once there is space',
   },
   STORE_FAILED: {
     status: 500,
     message: (facts: PlaceFacts) => `Cannot write store "${facts.path}": ${facts.reason}`,
-    hint: () => 'Check the disk, then restart; reads go on until then, and nothing that was answered is lost',
+    hint: () => 'Check the disk, then restart; reads continue until then, and no acknowledged write is lost',
   },
   STORE_UNREACHABLE: {
     status: 500,
-    message: (facts: PlaceFacts) => `No cluster leader: etcd "${facts.path}" does not answer: ${facts.reason}`,
+    message: (facts: PlaceFacts) => `No cluster leader: etcd "${facts.path}" is not responding: ${facts.reason}`,
     hint: () =>
-      'See that most of its members run and reach each other; reads go on from memory, and writes once it answers',
+      'Check that a majority of etcd members are running and can reach each other; reads continue from memory, and writes resume once etcd responds',
   },
   STORE_REFUSED: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot use etcd "${facts.path}": it refuses: ${facts.reason}`,
-    hint: () => 'Give this server the rights to read and write below its prefix, with a certificate that etcd trusts',
+    message: (facts: PlaceFacts) => `Cannot use etcd "${facts.path}": it rejected the request: ${facts.reason}`,
+    hint: () => 'Grant this server read and write permissions on its prefix, and use a certificate that etcd trusts',
   },
   STORE_OTHER_ETCD: {
     status: 500,
     message: (facts: PlaceFacts) =>
-      `Cannot use etcd "${facts.path}": it is not the one that this server has its data from: ${facts.reason}`,
+      `Cannot use etcd "${facts.path}": it is not the cluster that this server loaded its data from: ${facts.reason}`,
     hint: () =>
-      'Point it at its own etcd again; if that was emptied or set back on purpose, restart the servers. Reads go on from memory',
+      'Point the server at its original etcd; if etcd was emptied or rolled back on purpose, restart the servers. Reads continue from memory',
   },
   STORE_WRITER_CLASH: {
     status: 500,
     message: (facts: { path: string; writer: string }) =>
-      `Cannot write store "${facts.path}": another process writes as server "${facts.writer}"`,
-    hint: () => 'Give every server a data directory and a node ID of its own, and start this one again',
+      `Cannot write store "${facts.path}": another process is writing as server "${facts.writer}"`,
+    hint: () => 'Give every server its own data directory and node ID, then restart this server',
   },
   ETCD_NOT_FOUND: {
     status: 500,
     message: (facts: { binary: string; reason: string }) => `Cannot run etcd "${facts.binary}": ${facts.reason}`,
     hint: () =>
-      'Install etcd 3.4 or newer, set store.etcd.binary to its path, or name an etcd by store.etcd.endpoints. One server alone needs none: bootstrap_expect = 1',
+      'Install etcd 3.4 or newer, set store.etcd.binary to its path, or use an external etcd with store.etcd.endpoints. A single server (bootstrap_expect = 1) does not need etcd',
   },
   ETCD_TOO_OLD: {
     status: 500,
     message: (facts: { binary: string; version: string; least: string }) =>
       `Cannot use etcd "${facts.binary}": it is version ${facts.version}, at least ${facts.least} is needed`,
-    hint: () => 'Install a newer etcd, or set store.etcd.binary to one',
+    hint: () => 'Install a newer etcd, or set store.etcd.binary to the path of a newer version',
   },
   ETCD_ENDS: {
     status: 500,
     message: (facts: { binary: string; deaths: number; last: string }) =>
-      `Cannot run etcd "${facts.binary}": it has ended ${facts.deaths} times, and never worked: ${facts.last}`,
-    hint: () => 'See what it says; often its ports (store.etcd.client_port, peer_port) are in use',
+      `Cannot run etcd "${facts.binary}": it exited ${facts.deaths} times without becoming ready: ${facts.last}`,
+    hint: () => "Check etcd's output; often its ports (store.etcd.client_port, peer_port) are already in use",
   },
   STORE_LEASE_LOST: {
     status: 500,
-    message: (facts: { name: string; reason: string }) => `Lost duty "${facts.name}": ${facts.reason}`,
+    message: (facts: { name: string; reason: string }) => `Lost lease "${facts.name}": ${facts.reason}`,
   },
 })
 
-/** Codes that say something about a place on disk; all share the facts `path` and `reason`. */
+/** Error codes about a storage location. All have the facts `path` and `reason`. */
 export const PLACE_CODES = [
   'STORE_LOCKED',
   'STORE_UNWRITABLE',

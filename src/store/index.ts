@@ -1,5 +1,5 @@
 /**
- * store/: the engine contract and its engines. Keeps bytes under keys, durably, and tells everyone what changed.
+ * The storage engine interface and its engines: durable key-value storage with a change stream.
  */
 export {
   type Change,

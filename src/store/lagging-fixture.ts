@@ -1,12 +1,12 @@
 /**
- * For tests: an engine that brings news late, as a store does to a server that is behind.
+ * A test engine that delays its change stream, to simulate a lagging server.
  */
 import type { ChangeBatch, Engine } from './engine.ts'
 
-/** An engine whose stream stands still until it is let go. */
+/** An engine whose stream is paused until it is resumed. */
 export interface Lagging {
   readonly engine: Engine
-  /** Resolves when something is handed in to be written. */
+  /** Resolves when a transaction is submitted. */
   readonly committing: Promise<void>
   letGo(): void
 }

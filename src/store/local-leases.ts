@@ -1,7 +1,7 @@
 /**
- * Leases inside one process: for an engine that only one process can have open, so that its lock is the real lease.
+ * In-process leases, for an engine that only one process can open. The engine's file lock excludes other processes.
  *
- * First come, first served. They have no time to live: the holder is in this process, and ends with it.
+ * Leases are granted in FIFO order. They have no TTL, because the holder is in this process and exits with it.
  */
 import type { Lease, LeaseOptions } from './engine.ts'
 import { storeError } from './errors.ts'
@@ -14,11 +14,11 @@ interface Claim {
 
 export class LocalLeases {
   readonly #path: string
-  /** Maps each name to its claims: the holder's first, then those that wait. */
+  /** The claims for each lease name: the holder first, then the waiters. */
   readonly #claims = new Map<string, Claim[]>()
   #closed = false
 
-  /** @param path - named in errors */
+  /** @param path - the store path for error messages */
   constructor(path: string) {
     this.#path = path
   }
@@ -60,7 +60,7 @@ export class LocalLeases {
     return { claim, wait }
   }
 
-  /** Takes a claim out, ends its duty or its wait, and lets the next one in. */
+  /** Removes a claim, aborts its holder or waiter, and grants the lease to the next claim. */
   #remove(name: string, claim: Claim, reason: unknown): void {
     const queue = this.#claims.get(name)
     const position = queue?.indexOf(claim) ?? -1

@@ -1,25 +1,23 @@
 /**
- * Who keeps the data: the members of the store's engine, as far as an operator looks at and changes them.
+ * The operator's view of the storage engine's members: listing and removing them.
  *
- * An engine that one process has open has one member, which nobody can take out. Where the engine's members come and go
- * with the servers, who looks after them implements this.
+ * A single-process engine has one member, which cannot be removed. If members are added and removed along with servers,
+ * the component that manages them implements this interface.
  */
 
 /** One member of the engine. */
 export interface StoreMember {
-  /** The name of the server beside it; empty for one that has not begun. */
+  /** The name of the co-located server. Empty for a member that has not started. */
   readonly name: string
-  /** Whether it takes part in deciding what is stored. */
+  /** Whether the member votes in the quorum. */
   readonly voter: boolean
 }
 
-/** Lists the members of the store's engine, and removes those of servers that are gone. */
+/** Lists the storage engine's members, and removes the members of departed servers. */
 export interface StoreMembers {
-  /**
-   * Returns undefined where the servers do not manage members: there is one process, or someone else runs the engine.
-   */
+  /** Returns undefined if the servers do not manage members, because the engine is embedded or external. */
   list(): Promise<readonly StoreMember[] | undefined>
-  /** Takes the member of a server that is gone out; harmless where there is none. @throws what the engine refuses with */
+  /** Removes a departed server's member, if there is one. @throws the engine's error if it rejects the removal */
   remove(name: string): Promise<void>
 }
 

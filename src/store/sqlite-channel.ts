@@ -1,7 +1,7 @@
 /**
- * The engine's end of its thread: one request at a time, each with one reply.
+ * The main thread's channel to the SQLite worker thread: one request at a time, each with one reply.
  *
- * A thread that dies, for whatever reason, fails the request that is under way and all that follow.
+ * If the thread dies for any reason, the in-flight request and all later requests fail.
  */
 import { Worker } from 'node:worker_threads'
 import { messageOf } from '#base'
@@ -19,14 +19,16 @@ function errorOf({ code, path, reason }: Failure): Error {
   return storeError(code, { path, reason })
 }
 
-/** The thread's objects are short-lived and few; without a limit the runtime sets aside several times as much. */
+/**
+ * The thread allocates few, short-lived objects. Without a limit, the runtime reserves several times as much memory.
+ */
 const YOUNG_GENERATION_MB = 3
 
 export class SqliteChannel {
   readonly #worker: Worker
   readonly #place: string
   readonly #exited: Promise<void>
-  /** Requests run one after the other; this is the end of the line. */
+  /** The tail of the request queue. Requests run sequentially. */
   #line: Promise<unknown> = Promise.resolve()
   #waiting: PendingReply | undefined
   #death: Error | undefined
@@ -37,14 +39,14 @@ export class SqliteChannel {
       workerData: options,
       name: 'store',
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-      // The thread has its own arguments: those of the process (--eval, --inspect) are not meant for it.
+      // Do not inherit the process's arguments (--eval, --inspect), which are not meant for the thread.
       execArgv: ['--disable-warning=ExperimentalWarning'],
     })
     this.#worker.on('message', (reply: Reply) => this.#settle((waiting) => waiting.resolve(reply)))
     this.#worker.on('error', (error) => this.#die(messageOf(error)))
     this.#exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
-        this.#die(`its thread ended with code ${code}`)
+        this.#die(`its worker thread exited with code ${code}`)
         resolve()
       })
     })
@@ -66,7 +68,7 @@ export class SqliteChannel {
     }
   }
 
-  /** Runs `task` when all that was asked before is done; its requests then come first. */
+  /** Runs `task` after all earlier requests, with exclusive use of the channel. */
   exclusively<T>(task: (ask: SqliteChannel['ask']) => Promise<T>): Promise<T> {
     const turn = this.#line.then(() => task((kind, request, transfer) => this.#send(kind, request, transfer)))
     this.#line = turn.catch(() => {})
@@ -74,10 +76,10 @@ export class SqliteChannel {
   }
 
   /**
-   * Sends a request when its turn comes, and waits for the reply of that kind.
+   * Queues a request and waits for a reply of the given kind.
    *
-   * @param transfer - buffers that the thread takes over
-   * @throws the failure that the thread names; STORE_FAILED when it is gone
+   * @param transfer - buffers whose ownership moves to the thread
+   * @throws the error that the thread reports; STORE_FAILED if the thread has exited
    */
   ask<Kind extends Reply['kind']>(kind: Kind, request: Request, transfer?: ArrayBuffer[]): Promise<ReplyOf<Kind>> {
     return this.exclusively((ask) => ask(kind, request, transfer))
@@ -95,7 +97,10 @@ export class SqliteChannel {
     })
     if (reply.kind === 'failed') throw errorOf(reply.failure)
     if (!isKind(reply, kind)) {
-      throw storeError('STORE_FAILED', { path: this.#place, reason: `its thread answered "${reply.kind}"` })
+      throw storeError('STORE_FAILED', {
+        path: this.#place,
+        reason: `its worker thread sent the unexpected reply "${reply.kind}"`,
+      })
     }
     return reply
   }
@@ -112,7 +117,7 @@ export class SqliteChannel {
     this.#settle((waiting) => waiting.reject(death))
   }
 
-  /** Closes the database and waits for the thread to end. */
+  /** Closes the database and waits for the thread to exit. */
   async close(): Promise<void> {
     try {
       if (!this.#death) await this.ask('closed', { kind: 'close' })

@@ -1,10 +1,10 @@
 /**
- * The embedded store's tables: transactions with expectations, batched many to one sync of the disk. Synchronous; runs
- * in the engine's thread (sqlite-thread.ts).
+ * The embedded store's SQLite database: conditional transactions, many per fsync. Synchronous; runs in the engine's
+ * worker thread (sqlite-thread.ts).
  *
- * Write-ahead log, synchronous=FULL: a commit returns when the log is on disk. locking_mode=EXCLUSIVE is the lock
- * against other processes: the system frees it when this one dies. Every record has a checksum, because SQLite has
- * none and a damaged page can look like another value.
+ * With a write-ahead log and synchronous=FULL, a commit returns once the log is on disk. locking_mode=EXCLUSIVE locks
+ * out other processes, and the OS releases the lock when this process dies. Every record has a checksum, because SQLite
+ * has none and a corrupt page can look like a valid value.
  */
 import { DatabaseSync, type SQLOutputValue, type StatementSync } from 'node:sqlite'
 import { crc32 } from 'node:zlib'
@@ -21,10 +21,10 @@ import {
   REFUSED,
 } from './sqlite-wire.ts'
 
-/** Most records and bytes of one page that load() asks for; one value may go over. */
+/** Maximum records and bytes per page of a load. The last value may exceed the byte limit. */
 const PAGE_RECORDS = 1000
 const PAGE_BYTES = 1_048_576
-/** The log is cut back to this size after a checkpoint. */
+/** The WAL is truncated to this size after a checkpoint. */
 const LOG_BYTES = 16_777_216
 
 const NO_BYTES = new Uint8Array(0)
@@ -36,7 +36,7 @@ interface WriteToMake {
   readonly expect: number
 }
 
-/** A record that is there. */
+/** The row ID and revisions of an existing record. */
 interface Found {
   readonly row: number
   readonly createRevision: number
@@ -57,7 +57,7 @@ function bytesOf(value: SQLOutputValue | undefined): Uint8Array {
   return value
 }
 
-/** The open database file; every method blocks until its work is done. */
+/** The open database file. All methods are blocking. */
 export class SqliteDatabase {
   readonly #path: string
   readonly #database: DatabaseSync
@@ -68,14 +68,14 @@ export class SqliteDatabase {
   readonly #page: StatementSync
   readonly #setRevision: StatementSync
   #revision: number
-  /** While everything is being replaced: the revision to go back to. */
+  /** During a replacement, the revision to restore on rollback. */
   #beforeReplacing: number | undefined
 
   /**
-   * Opens the store, makes it where it is missing, locks and checks it.
+   * Opens, locks and checks the store, creating it if needed.
    *
-   * @param path - null: in memory
-   * @param maxBytes - size of the database that it refuses to grow beyond
+   * @param path - null for an in-memory database
+   * @param maxBytes - the maximum database size
    * @throws STORE_LOCKED, STORE_CORRUPT, STORE_FOREIGN, STORE_VERSION, STORE_UNWRITABLE, STORE_FULL, STORE_FAILED
    */
   static open(path: string | null, maxBytes: number): SqliteDatabase {
@@ -114,7 +114,7 @@ export class SqliteDatabase {
     return this.#revision
   }
 
-  /** Takes the lock and looks again at what the log may have changed, then at every page. */
+  /** Takes the lock, rechecks the header fields that the WAL may have changed, then checks every page. */
   #checkFile(): void {
     const database = this.#database
     database.exec('BEGIN IMMEDIATE; COMMIT')
@@ -128,7 +128,8 @@ export class SqliteDatabase {
   }
 
   /**
-   * Runs the transactions in order, each by itself, and syncs the disk once. Nothing is written when it throws.
+   * Runs the transactions in order, each succeeding or conflicting independently, with one fsync. Nothing is written if
+   * it throws.
    *
    * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED
    */
@@ -147,7 +148,7 @@ export class SqliteDatabase {
     }
   }
 
-  /** @returns what became of one transaction, see Outcomes */
+  /** @returns the outcome of one transaction; see Outcomes */
   #run(entries: readonly WriteToMake[]): number[] {
     const found = entries.map(({ key }) => this.#findRecord(key))
     const failed = entries.map(({ expect }, position) =>
@@ -165,7 +166,7 @@ export class SqliteDatabase {
     return row && { row: numberOf(row[0]), createRevision: numberOf(row[1]), modRevision: numberOf(row[2]) }
   }
 
-  /** @returns the create revision, DELETED, or 0 where nothing changed */
+  /** @returns the create revision, DELETED, or 0 if nothing changed */
   #write({ key, value, length }: WriteToMake, found: Found | undefined, revision: number): number {
     if (length === NOT_WRITTEN) return 0
     if (length === DELETED) {
@@ -181,7 +182,7 @@ export class SqliteDatabase {
     return found.createRevision
   }
 
-  /** Makes earlier releases refuse the file. @throws STORE_FULL, STORE_FAILED */
+  /** Raises the format version so that earlier releases reject the file. @throws STORE_FULL, STORE_FAILED */
   raiseVersion(): void {
     try {
       raiseVersion(this.#database)
@@ -191,10 +192,10 @@ export class SqliteDatabase {
   }
 
   /**
-   * Begins to replace everything: nothing is left, and what replace() puts is there for others once endReplacing()
-   * has returned. A crash before leaves what was there.
+   * Starts a replacement by deleting all records. Records added by replace() become visible when endReplacing()
+   * returns; a crash before that preserves the old data.
    *
-   * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED, as those that go on with it; then stopReplacing() takes it back
+   * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED, as do the later steps; call stopReplacing() to roll back
    */
   beginReplacing(): void {
     this.#replacing(() => {
@@ -211,7 +212,7 @@ export class SqliteDatabase {
     })
   }
 
-  /** Syncs the disk. @returns the revision of all that is there now */
+  /** Commits the replacement to disk. @returns the revision of all new records */
   endReplacing(): number {
     return this.#replacing(() => {
       this.#setRevision.run(this.#revision)
@@ -236,7 +237,7 @@ export class SqliteDatabase {
   }
 
   /**
-   * The next records after a key, in the order of their keys; none: that was all.
+   * Returns the next page of records after a key, in key order. An empty page marks the end.
    *
    * @throws STORE_CORRUPT, STORE_FAILED
    */
@@ -301,12 +302,12 @@ function entriesOf({ numbers, bytes }: PackedTransactions): WriteToMake[][] {
   return transactions
 }
 
-/** A row as the array that setReturnArrays() makes of it; the types of node:sqlite only know objects. */
+/** Types a row as the array that setReturnArrays() produces. The node:sqlite types only declare objects. */
 function rowOf(row: unknown): readonly SQLOutputValue[] | undefined {
   return Array.isArray(row) ? row : undefined
 }
 
-/** Joins buffers into one with memory of its own, which can be handed to another thread. */
+/** Concatenates buffers into a new, unpooled buffer that can be transferred to another thread. */
 function joined(parts: readonly Uint8Array[], totalBytes: number): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(totalBytes)
   let at = 0

@@ -1,8 +1,8 @@
 /**
- * The embedded engine: the contract of engine.ts over SQLite, in a file or in memory.
+ * The embedded storage engine: implements engine.ts on SQLite, in a file or in memory.
  *
- * The disk's work is in a thread; here transactions are batched, answers become batches for the subscribers, and only
- * then do the writers go on. One process at a time has the file open, so leases are local.
+ * Disk I/O runs in a worker thread. This file batches transactions, turns their outcomes into change batches for
+ * subscribers, and only then resolves the commits. Only one process can open the file, so leases are in-process.
  */
 import { type Metrics, systemClock } from '#base'
 import { BatchDelay } from './batch-delay.ts'
@@ -28,33 +28,36 @@ import { replaceAll } from './sqlite-replacement.ts'
 import { DELETED, type Outcomes, packTransactions, REFUSED, unpackRecords } from './sqlite-wire.ts'
 import { checkTransaction } from './transaction.ts'
 
-/** Size of the database beyond which writes are refused (STORE_FULL), unless the options say otherwise: 8 GiB. */
+/** Default maximum database size, beyond which writes fail with STORE_FULL: 8 GiB. */
 const DEFAULT_MAX_BYTES = 8_589_934_592
 
-/** From here on a batch waits for the writers of the one before: to answer them takes less than another commit. */
+/**
+ * After a commit this slow, the next batch waits for the previous batch's writers, whose round trip is faster than
+ * another commit.
+ */
 const SLOW_COMMIT_MS = 5
 /**
- * Few, because writes wait during a load, so its subscriber begins at the last one. Batches that are kept for long outlive the young
- * generation, and to collect them costs a small write a fifth of its CPU.
+ * Few are needed: writes wait during a load, so a subscriber starts at the latest batch. Batches retained for longer
+ * survive the young generation, and collecting them adds a fifth to the CPU cost of a small write.
  */
 const KEPT_BATCHES = 64
 
 export interface MemoryOptions {
-  /** Size that the database may grow to, in bytes. */
+  /** Maximum database size in bytes. */
   readonly maxBytes?: number
   readonly metrics?: Metrics
 }
 
 export interface SqliteOptions extends MemoryOptions {
-  /** Made with mode 0700 where it is missing; the store's files are 0600. */
+  /** Created with mode 0700 if missing. The store's files have mode 0600. */
   readonly directory: string
 }
 
 /**
- * Opens the store in a directory, or makes it there.
+ * Opens the store in a directory, creating it if needed.
  *
- * @throws STORE_UNWRITABLE, STORE_LOCKED, STORE_CORRUPT, STORE_FOREIGN, STORE_VERSION, STORE_FULL, STORE_FAILED; the
- *   directory is as it was then
+ * @throws STORE_UNWRITABLE, STORE_LOCKED, STORE_CORRUPT, STORE_FOREIGN, STORE_VERSION, STORE_FULL, STORE_FAILED,
+ *   leaving the directory unchanged
  */
 export async function openSqlite({ directory, ...options }: SqliteOptions): Promise<Engine> {
   const place = claimDirectory(directory)
@@ -73,7 +76,7 @@ export async function openSqlite({ directory, ...options }: SqliteOptions): Prom
   }
 }
 
-/** A store that ends with the process, for `-dev` and tests. */
+/** Opens an in-memory store, for `-dev` and tests. */
 export async function openMemory(options: MemoryOptions = {}): Promise<Engine> {
   const maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES
   const { channel, revision } = await SqliteChannel.start({ path: null, maxBytes })
@@ -92,7 +95,7 @@ class SqliteEngine implements Engine {
   readonly #metrics: Metrics | undefined
   #pumping: Promise<void> | undefined
   #failure: unknown
-  /** Times that everything was replaced. */
+  /** Number of times that the whole store was replaced. */
   #replacements = 0
   #closing: Promise<void> | undefined
 
@@ -155,7 +158,9 @@ class SqliteEngine implements Engine {
     })
   }
 
-  /** Batches and commits until nothing waits. Each batch has all that comes in the current turn of the event loop. */
+  /**
+   * Commits batches until the queue is empty. Each batch includes all transactions from the current event-loop tick.
+   */
   async #pump(): Promise<void> {
     const turn = () => new Promise((resolve) => setImmediate(resolve))
     for (await turn(); this.#queue.length > 0; await turn()) {
@@ -171,11 +176,11 @@ class SqliteEngine implements Engine {
     this.#pumping = undefined
   }
 
-  /** @returns how long the disk took, in milliseconds */
+  /** @returns the duration of the disk commit, in milliseconds */
   async #commitFold(batch: readonly QueuedTransaction[], bytes: number): Promise<number> {
     const transactions = batch.map((queued) => queued.transaction)
     const replacements = this.#replacements
-    // Packed when its turn comes, not while a load is under way.
+    // Pack the batch only once the channel is free, not while a load is running.
     const { outcomes, tookMs } = await this.#channel.exclusively((ask) => {
       if (replacements !== this.#replacements) throw storeError('STORE_REPLACED', { revision: this.#log.revision })
       const packed = packTransactions(transactions, bytes)
@@ -191,9 +196,10 @@ class SqliteEngine implements Engine {
   }
 
   /**
-   * Hands the transaction's changes to the subscribers; the writer hears of it after them.
+   * Delivers a transaction's changes to subscribers and returns its result, so that subscribers see them before the
+   * writer continues.
    *
-   * @param at - where its outcome begins
+   * @param at - the offset of the transaction's outcome
    */
   #settle({ writes, conditions = [] }: Transaction, outcomes: Outcomes, at: number): CommitResult {
     const revision = outcomes[at] ?? REFUSED
@@ -235,7 +241,7 @@ class SqliteEngine implements Engine {
     await this.#channel.ask('raised', { kind: 'raise-version' })
   }
 
-  /** A full disk may have space again; after anything else what is on disk is unknown, and only a restart tells. */
+  /** A full disk is recoverable. After any other failure the on-disk state is unknown until a restart. */
   #noteFailure(error: unknown): void {
     if (storeError.is(error, 'STORE_REPLACED')) return
     this.#metrics?.count('hanse.store.failed')
@@ -248,7 +254,7 @@ class SqliteEngine implements Engine {
   async barrier(): Promise<number> {
     this.#assertOpen()
     if (this.#failure) throw this.#failure
-    // Answered transactions are in the log already: no other process writes.
+    // All acknowledged transactions are already in the log, because no other process writes.
     return this.#log.revision
   }
 

@@ -1,5 +1,5 @@
 /**
- * Gives what SQLite and the file system throw the names of the store's errors.
+ * Maps SQLite and file system errors to store errors.
  *
  * Source: SQLite's "Result and Error Codes"; the primary code is the low byte.
  */

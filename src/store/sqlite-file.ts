@@ -1,8 +1,8 @@
 /**
- * A store's file before SQLite touches it: what its header says, and how a new one comes into being.
+ * Validates or creates the store's database file before SQLite opens it.
  *
- * A file that is not ours, damaged or of a newer version is refused from its first 100 bytes, so that nothing on disk
- * changes. A new store is made whole under another name and then linked into place, so a crash leaves all or nothing.
+ * A foreign, corrupt or newer file is rejected based on its first 100 bytes, so nothing on disk changes. A new store is
+ * created under a temporary name and then linked into place, so that creation is atomic across a crash.
  *
  * Source: the SQLite file format, §1.3 "The Database Header".
  */
@@ -14,12 +14,12 @@ import { codeOf } from '#base'
 import { storeError } from './errors.ts'
 import { STORE_VERSION } from './version.ts'
 
-/** "Hans": marks a SQLite file as a store of Hanse. */
+/** "Hans" in ASCII: identifies a SQLite file as a Hanse store. */
 const APPLICATION_ID = 0x48616e73
 const HEADER_BYTES = 100
 const MAGIC = 'SQLite format 3\0'
 
-/** Keys are blobs: their order is by bytes, and text may hold NUL, which SQLite's text functions stop at. */
+/** Keys are blobs, so that they sort by bytes and can contain NUL, at which SQLite's text functions stop. */
 const SCHEMA = `
   CREATE TABLE records (
     key BLOB PRIMARY KEY NOT NULL,
@@ -33,7 +33,7 @@ const SCHEMA = `
 `
 
 /**
- * Reads what a file's header says about it.
+ * Validates a database file's header.
  *
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_CORRUPT
  */
@@ -47,16 +47,16 @@ export function checkHeader(path: string, header: Uint8Array): void {
 }
 
 /**
- * Refuses the database of another program, or of a version of Hanse that stores otherwise.
+ * Rejects another application's database, or an unsupported format version.
  *
  * @throws STORE_FOREIGN, STORE_VERSION
  */
 export function checkIdentity(path: string, applicationId: unknown, version: unknown): void {
   if (applicationId !== APPLICATION_ID) {
-    throw storeError('STORE_FOREIGN', { path, reason: 'it is the database of another program' })
+    throw storeError('STORE_FOREIGN', { path, reason: 'the database belongs to another application' })
   }
   if (typeof version !== 'number' || version < 1 || version > STORE_VERSION) {
-    const reason = `it has format ${version} and this version of Hanse knows format ${STORE_VERSION}`
+    const reason = `it has format ${version}, but this version of Hanse supports format ${STORE_VERSION}`
     throw storeError('STORE_VERSION', { path, reason })
   }
 }
@@ -111,7 +111,7 @@ function createFile(path: string): void {
     }
     linkSync(draft, path)
   } catch (error) {
-    // Another process was first: opening will find its lock.
+    // Another process created the file first. Opening it will run into that process's lock.
     if (codeOf(error) !== 'EEXIST') throw error
   } finally {
     clean()
@@ -120,9 +120,9 @@ function createFile(path: string): void {
 }
 
 /**
- * Makes sure that there is a store's file at `path`.
+ * Ensures that a valid store file exists at `path`.
  *
- * @throws STORE_FOREIGN, STORE_VERSION, STORE_CORRUPT; what the file system throws
+ * @throws STORE_FOREIGN, STORE_VERSION, STORE_CORRUPT; file system errors
  */
 export function prepareFile(path: string): void {
   const header = readHeader(path)
@@ -131,7 +131,7 @@ export function prepareFile(path: string): void {
     return
   }
   if (existsSync(`${path}-wal`)) {
-    throw storeError('STORE_CORRUPT', { path, reason: 'the file is missing, and the log beside it is there' })
+    throw storeError('STORE_CORRUPT', { path, reason: 'the file is missing, but its write-ahead log exists' })
   }
   createFile(path)
 }

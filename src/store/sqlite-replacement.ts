@@ -1,14 +1,15 @@
 /**
- * Puts other records in the place of everything, batch after batch inside one transaction of SQLite.
+ * Replaces all records, batch by batch, inside one SQLite transaction.
  *
- * The thread serves nothing else meanwhile. What fails on the way is taken back, and the error goes on to who asked.
+ * The worker thread serves no other requests meanwhile. On failure, the transaction is rolled back and the error is
+ * rethrown.
  */
 import type { Content } from './engine.ts'
 import type { SqliteChannel } from './sqlite-channel.ts'
 import { packTransactions } from './sqlite-wire.ts'
 import { checkReplacement, startOfAscent } from './transaction.ts'
 
-/** @returns the revision that all records have; see Engine.replaceAll() for what it throws */
+/** @returns the revision of all new records; see Engine.replaceAll() for errors */
 export async function replaceAll(
   ask: SqliteChannel['ask'],
   records: AsyncIterable<readonly Content[]>,

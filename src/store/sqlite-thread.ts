@@ -1,6 +1,6 @@
 /**
- * The engine's thread: answers one request after another with the database. Entry point of its own; the disk is slow,
- * and here it holds up nobody.
+ * Entry point of the SQLite worker thread, which handles database requests one at a time, so that disk I/O does not
+ * block the main thread.
  */
 import { flushCompileCache } from 'node:module'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -11,7 +11,7 @@ import { nameFailure } from './sqlite-failure.ts'
 import type { Failure, Reply, Request, ThreadOptions } from './sqlite-wire.ts'
 
 const port = parentPort
-if (!port) throw new Error('sqlite-thread is started by the SQLite engine, as a thread')
+if (!port) throw new Error('sqlite-thread must be started as a worker thread by the SQLite engine')
 const options: ThreadOptions = workerData
 const place = options.path ?? ':memory:'
 
@@ -90,5 +90,5 @@ answer(() => {
   port.on('message', (request: Request) => serve(database, request))
   return { kind: 'opened', revision: database.revision }
 })
-// So that the next server, which may start while we run, need not compile this thread's code.
+// Flush now, so that another server that starts while this one runs can reuse the thread's compiled code.
 flushCompileCache()

@@ -1,39 +1,39 @@
 /**
- * What the engine and its thread say to each other. Keys and values travel in one buffer that is handed over, not
- * copied; numbers travel beside it: many of them in typed arrays, which are copied as a whole.
+ * The messages between the SQLite engine and its worker thread. Keys and values share one buffer that is transferred,
+ * not copied. Long lists of numbers use typed arrays, which are copied in one step.
  *
- * Both ends are this program: the shapes are trusted, and only the file's content is not.
+ * Both ends are the same process, so messages are trusted. Only the database file's content is not.
  */
 import type { StoredRecord, Transaction } from './engine.ts'
 import type { PlaceCode } from './errors.ts'
 
-/** A condition on a key that is not written, in place of a value's length. */
+/** Sentinel value length for a key that is compared but not written. */
 export const NOT_WRITTEN = -2
-/** Stands for a deletion, in the place of a value's length. */
+/** Sentinel value length for a deletion. */
 export const DELETED = -1
-/** Stands for no expectation, in the place of a mod revision. */
+/** Sentinel mod revision for a write without a condition. */
 export const ANY = -1
 
-/** In place of a transaction's revision: an expectation did not hold. */
+/** Sentinel revision for a transaction whose conditions failed. */
 export const REFUSED = -1
 
 /** Transactions, one entry per key; `bytes` has key, value, key, value, … */
 export interface PackedTransactions {
   /**
-   * For each transaction the number of its entries, writes before conditions; then for each entry the length of its key, the length
-   * of its value (or DELETED, NOT_WRITTEN), and the expected revision or ANY.
+   * For each transaction: its number of entries (writes first, then conditions). Then for each entry: the key length,
+   * the value length (or DELETED, NOT_WRITTEN), and the expected revision (or ANY).
    */
   readonly numbers: Float64Array
   readonly bytes: Uint8Array<ArrayBuffer>
 }
 
 /**
- * What became of transactions: for each its revision, then for each entry the revision that made the key, DELETED, or 0 where
- * nothing changed. Or REFUSED, then for each entry 1 where its expectation failed, else 0.
+ * Packed transaction results. On success: the revision, then for each entry the key's create revision, DELETED, or 0 if
+ * unchanged. On conflict: REFUSED, then for each entry 1 if its condition failed and 0 otherwise.
  */
 export type Outcomes = Float64Array
 
-/** Records, one entry each in every column; `bytes` as in PackedTransactions. */
+/** Records in columnar form. `bytes` is laid out as in PackedTransactions. */
 export interface PackedRecords {
   readonly keyBytes: readonly number[]
   readonly valueBytes: readonly number[]
@@ -44,24 +44,24 @@ export interface PackedRecords {
 
 export type Request =
   | { readonly kind: 'commit'; readonly transactions: PackedTransactions }
-  /** Asks for the records after this key, or from the first one where it is null. */
+  /** Requests the records after this key, or from the start if it is null. */
   | { readonly kind: 'page'; readonly after: Uint8Array | null }
   | { readonly kind: 'begin-replacing' }
-  /** Adds these records; they are puts without expectations. */
+  /** Adds these records as unconditional puts. */
   | { readonly kind: 'replace'; readonly records: PackedTransactions }
   | { readonly kind: 'end-replacing' }
   | { readonly kind: 'stop-replacing' }
   | { readonly kind: 'raise-version' }
   | { readonly kind: 'close' }
 
-/** An error of the thread, as plain data from which the engine makes the error again. */
+/** A worker thread error as plain data, from which the engine recreates the error. */
 export interface Failure {
   readonly code: PlaceCode
   readonly path: string
   readonly reason: string
 }
 
-/** What the thread answers; `opened` comes first, without a request. */
+/** A reply from the worker thread. `opened` is sent first, without a request. */
 export type Reply =
   | { readonly kind: 'opened'; readonly revision: number }
   | { readonly kind: 'committed'; readonly outcomes: Outcomes; readonly tookMs: number }
@@ -73,15 +73,15 @@ export type Reply =
   | { readonly kind: 'failed'; readonly failure: Failure }
 
 export interface ThreadOptions {
-  /** The path of the database's file, or null for a store in memory. */
+  /** The path of the database file, or null for an in-memory store. */
   readonly path: string | null
   readonly maxBytes: number
 }
 
 /**
- * Packs transactions into one buffer, which goes to the thread without being copied.
+ * Packs transactions into one buffer that can be transferred to the thread without copying.
  *
- * @param totalBytes - of all keys and values, as checkTransaction() counted them
+ * @param totalBytes - the size of all keys and values, as counted by checkTransaction()
  */
 export function packTransactions(transactions: readonly Transaction[], totalBytes: number): PackedTransactions {
   const bytes = Buffer.allocUnsafeSlow(totalBytes)
@@ -106,7 +106,7 @@ export function packTransactions(transactions: readonly Transaction[], totalByte
   return { numbers: Float64Array.from(numbers), bytes }
 }
 
-/** Views into the page's buffer, not copies. */
+/** Unpacks a page of records. Values are views into the page's buffer, not copies. */
 export function unpackRecords(packed: PackedRecords): StoredRecord[] {
   const { keyBytes, valueBytes, createRevisions, modRevisions } = packed
   const bytes = Buffer.from(packed.bytes.buffer, packed.bytes.byteOffset, packed.bytes.byteLength)

@@ -1,15 +1,15 @@
 /**
- * What a transaction may hold. Checked before it is queued, so that every engine refuses the same ones.
+ * Transaction limits and validation, applied before queueing so that every engine rejects the same transactions.
  *
- * Source: etcd's `--max-request-bytes` (1.5 MiB, of which a part is left for the frame around keys and values). Keys
- * are limited so that one transaction does not hold up all others for long.
+ * Source: etcd's `--max-request-bytes` (1.5 MiB, part of which is reserved for framing). The number of keys is limited
+ * so that one transaction cannot block the others for long.
  */
 import type { Content, Transaction } from './engine.ts'
 import { storeError } from './errors.ts'
 
-/** Most keys one transaction writes, and most that it sets an expectation on. */
+/** Maximum keys written by one transaction, and separately the maximum keys compared. */
 export const MAX_TRANSACTION_KEYS = 1024
-/** Keys and values of one transaction together. */
+/** Maximum total size of one transaction's keys and values. */
 export const MAX_TRANSACTION_BYTES = 1_048_576
 export const MAX_KEY_BYTES = 16_384
 
@@ -25,11 +25,11 @@ function checkKey(key: string, seen: Set<string>): number {
 
 function checkExpect(expect: number): void {
   if (!Number.isSafeInteger(expect) || expect < 0) {
-    throw storeError('STORE_TRANSACTION_INVALID', { reason: 'an expected revision is not a whole number from 0 on' })
+    throw storeError('STORE_TRANSACTION_INVALID', { reason: 'an expected revision is not a non-negative integer' })
   }
 }
 
-/** Remembers the last key of a replacement, because the keys of its records must ascend. */
+/** Tracks the last key of a replacement, to check that keys are in ascending order. */
 export interface Ascent {
   last: Uint8Array
 }
@@ -37,7 +37,8 @@ export interface Ascent {
 export const startOfAscent = (): Ascent => ({ last: new Uint8Array(0) })
 
 /**
- * The size of records that are part of a replacement. Each must be as it could be written alone, and their keys ascend.
+ * Validates a batch of replacement records and returns its size. Each record must fit in a transaction, and keys must
+ * ascend.
  *
  * @throws STORE_TRANSACTION_TOO_LARGE, STORE_TRANSACTION_INVALID
  */
@@ -48,7 +49,7 @@ export function checkReplacement(records: readonly Content[], ascent: Ascent): n
     checkLimit('bytes', size, MAX_TRANSACTION_BYTES)
     const encoded = Buffer.from(key)
     if (Buffer.compare(encoded, ascent.last) <= 0) {
-      throw storeError('STORE_TRANSACTION_INVALID', { reason: 'the keys of a replacement do not ascend' })
+      throw storeError('STORE_TRANSACTION_INVALID', { reason: 'the keys of a replacement are not in ascending order' })
     }
     ascent.last = encoded
     bytes += size
@@ -61,7 +62,7 @@ function checkLimit(what: string, count: number, limit: number): void {
 }
 
 /**
- * The size of a transaction in bytes, keys and values together.
+ * Validates a transaction and returns the total size of its keys and values in bytes.
  *
  * @throws STORE_TRANSACTION_TOO_LARGE, STORE_TRANSACTION_INVALID
  */

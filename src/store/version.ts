@@ -1,9 +1,9 @@
 /**
- * The version of what is stored, whichever engine keeps it: the SQLite file has it in its header, an etcd beside the name of
- * the datacenter, a snapshot in its meta.json. One of a higher version is refused before anything of it is read.
+ * The storage format version, shared by all engines. It is recorded in the SQLite file header, in etcd's ID key, and in
+ * a snapshot's meta.json. Data with a higher version is rejected before any of it is read.
  *
- * 1: the first releases. 2: see migration-final-sigma.ts in state/, where older records are rewritten.
+ * Version 1 is the original format. Version 2 rewrites some records; see migration-final-sigma.ts in state/.
  */
 
-/** What this release writes. */
+/** The version that this release writes. */
 export const STORE_VERSION = 2

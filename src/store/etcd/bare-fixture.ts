@@ -1,4 +1,6 @@
-/** The client of etcd without an engine: the yardstick of bench/etcd.ts. */
+/**
+ * A bare etcd client without an engine, used as the baseline in bench/etcd.ts.
+ */
 import { systemClock, systemRandom } from '#base'
 import type { EtcdWatchReply } from '#codec'
 import { EtcdClient } from './client.ts'
@@ -17,7 +19,7 @@ export async function barePut(client: EtcdClient, key: string, value: Buffer): P
   await client.call(txn, { compare: [], success: [putOf(key, value)], failure: [] }, { timeoutMs: CALL_MS })
 }
 
-/** Calls `onChange` whenever the key has changed. @returns a function that ends it */
+/** Calls `onChange` whenever the key changes. @returns a function that cancels the watch */
 export function bareWatch(client: EtcdClient, key: string, onChange: () => void): () => void {
   const { stream } = client.stream(watch)
   stream.on('error', () => {})
@@ -28,7 +30,7 @@ export function bareWatch(client: EtcdClient, key: string, onChange: () => void)
   return () => stream.cancel()
 }
 
-/** Writers that wait for one client: all that gathered go into the next transaction. */
+/** Batches concurrent writes over one client: all queued writes go into the next transaction. */
 export class BareWriter {
   readonly #client: EtcdClient
   readonly #keys: ReturnType<Keyspace['of']>
@@ -59,7 +61,7 @@ export class BareWriter {
       const transactions = batch.map(({ key, value }) => ({ writes: [{ key, value }] }))
       const token = { key: this.#token, expect: this.#modRevision, value: Buffer.from('bench') }
       const reply = await this.#client.call(txn, encodeBatch(transactions, this.#keys, token), { timeoutMs: CALL_MS })
-      if (!reply.succeeded) throw new Error('the fencing token of the benchmark has moved')
+      if (!reply.succeeded) throw new Error("the benchmark's fencing token has changed")
       this.#modRevision = reply.header?.revision ?? 0
       for (const { done } of batch) done()
     }

@@ -1,12 +1,11 @@
 /**
- * Calls to etcd's members: one after the other is asked until one answers, within a time that the caller sets.
+ * The etcd gRPC client. It fails over from member to member until one responds or the caller's deadline passes.
  *
- * Every call that goes through here may be sent twice: reads change nothing, and writes carry comparisons by which a
- * second sending has no effect (see commits.ts). So an answer that was lost is asked for again, and callers never have
- * to wonder which member is alive.
+ * Every call is safe to retry: reads have no effect, and writes carry comparisons that make a duplicate a no-op (see
+ * commits.ts). A lost response is therefore retried here, and callers need not track which member is alive.
  *
- * The first answer says which etcd it is. A member of another one, or one that has gone back to an older state, is passed
- * over; where all are such, the call fails with STORE_OTHER_ETCD.
+ * The first response pins the cluster ID. A member of another cluster, or a member that has been rolled back, is
+ * skipped. If that applies to all members, the call fails with STORE_OTHER_ETCD.
  */
 import {
   ChannelCredentials,
@@ -23,41 +22,44 @@ import type { ProtobufMessage } from '#codec'
 import { storeError } from '../errors.ts'
 import { type EtcdHeader, type EtcdMethod, status as statusMethod } from './methods.ts'
 
-/** How long one member is given for an answer, before the next is asked; doubled from attempt to attempt. */
+/** Timeout of the first attempt, after which the next member is tried. It doubles with each attempt. */
 const ATTEMPT_MS = 2_000
-/** After all members were asked, which happens without a pause: callers wait, and a new leader is there within a second. */
+/**
+ * Backoff after every member has been tried once without delay. Short, because callers are waiting and an election
+ * takes under a second.
+ */
 const RETRY: BackoffLimits = { minMs: 50, maxMs: 500 }
-/** How long a member may take to say whether it leads. */
+/** Timeout for a member's status request during leader discovery. */
 const LEADER_MS = 1_000
-/** The largest answer: a page of records. */
+/** Maximum response size, which must fit one page of records. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
 
-/** The certificates and the key that mutual TLS with etcd needs, as PEM texts. */
+/** PEM certificates and key for mTLS with etcd. */
 export interface EtcdIdentity {
-  /** The CAs that sign etcd's certificates; undefined stands for those that the system trusts. */
+  /** The CAs that sign etcd's certificates. Undefined means the system trust store. */
   readonly ca?: Buffer
   readonly cert?: Buffer
   readonly key?: Buffer
-  /** The name that the members' certificates must have; undefined: that of the endpoint's host. */
+  /** The name that the members' certificates must have. Defaults to the endpoint's host. */
   readonly serverName?: string
 }
 
 export interface EtcdClientOptions {
-  /** "https://10.0.0.1:2379", or "http://…" where no identity is given; the nearest first. */
+  /** Client URLs, nearest first: "https://10.0.0.1:2379", or "http://…" without an identity. */
   readonly endpoints: readonly string[]
   /** Returns the certificates for new connections. */
   readonly identity: () => EtcdIdentity | undefined
   readonly clock: Clock
   readonly random: Random
-  /** A larger answer is refused as soon as it begins. */
+  /** A larger response is rejected as soon as its header arrives. */
   readonly maxReplyBytes?: number
 }
 
 export interface CallLimits {
-  /** How long all attempts together may take, in milliseconds. */
+  /** Total timeout across all attempts, in milliseconds. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal
-  /** Whether the call must not be sent twice: then one member is asked, once, and has all the time. */
+  /** Disables retries, for calls that must not be sent twice. One member is tried once, with the full timeout. */
   readonly once?: boolean
 }
 
@@ -67,7 +69,7 @@ interface Member {
   identity: EtcdIdentity | undefined
 }
 
-/** Answers that another attempt, or another member, may change. */
+/** Status codes that are worth retrying, on the same or another member. */
 const RETRIED: ReadonlySet<number> = new Set([
   status.UNAVAILABLE,
   status.DEADLINE_EXCEEDED,
@@ -77,7 +79,7 @@ const RETRIED: ReadonlySet<number> = new Set([
   status.ABORTED,
 ])
 
-/** Whether a question was refused because the revision that it names was compacted away: it may be asked anew. */
+/** Whether a request failed because its revision has been compacted. It can be retried at a newer revision. */
 export function isCompacted(error: unknown): boolean {
   return storeError.is(error, 'STORE_REFUSED') && /compacted/.test(messageOf(error))
 }
@@ -86,11 +88,11 @@ export class EtcdClient {
   readonly #options: EtcdClientOptions
   #members: readonly Member[]
   #current = 0
-  /** The one that leads in the newest term that any answer has named; undefined while that is not known. */
+  /** The leader in the latest term seen in any response, or undefined if unknown. */
   #leader: Member | undefined
   #term = 0
   #closed = false
-  /** The etcd that was reached first, and a revision that it has reached. */
+  /** The ID of the first cluster contacted, and the highest revision known for it. */
   #cluster: bigint | undefined
   #revision = 0
 
@@ -99,12 +101,12 @@ export class EtcdClient {
     this.#members = options.endpoints.map(memberOf)
   }
 
-  /** Returns the members' addresses, by which errors name this etcd. */
+  /** The member endpoints, which identify this etcd in error messages. */
   get place(): string {
     return this.#members.map(({ endpoint }) => endpoint).join(',')
   }
 
-  /** Replaces the members that are asked. Calls that are under way finish where they are. */
+  /** Replaces the member list. In-flight calls finish on their current member. */
   useEndpoints(endpoints: readonly string[]): void {
     if (endpoints.join() === this.#members.map(({ endpoint }) => endpoint).join()) return
     const known = new Map(this.#members.map((member) => [member.endpoint, member]))
@@ -116,10 +118,10 @@ export class EtcdClient {
   }
 
   /**
-   * Asks until a member answers.
+   * Sends a request, retrying on other members until one responds.
    *
-   * @throws STORE_UNREACHABLE when none did in time, STORE_OTHER_ETCD, STORE_FULL, STORE_REFUSED, STORE_CLOSED; the reason of the
-   *   signal
+   * @throws STORE_UNREACHABLE on timeout, STORE_OTHER_ETCD, STORE_FULL, STORE_REFUSED, STORE_CLOSED; the signal's abort
+   *   reason
    */
   async call<Q, R>(method: EtcdMethod<Q, R>, request: Q, { timeoutMs, signal, once = false }: CallLimits): Promise<R> {
     const { clock, random } = this.#options
@@ -148,8 +150,8 @@ export class EtcdClient {
   }
 
   /**
-   * Asks all members which of them leads, where that is not known. What goes to the leader goes there from then on, until it
-   * fails or another term begins.
+   * Queries all members to discover the leader, if it is unknown. Leader-routed calls then go to that member until it
+   * fails or a new term begins.
    */
   async findLeader(): Promise<void> {
     if (this.#closed || this.#leader !== undefined) return
@@ -160,25 +162,27 @@ export class EtcdClient {
       return header.member === leader ? { member, term: header.term } : undefined
     })
     const answers = await Promise.allSettled(asked)
-    // One that led before says so until it hears of its successor, but of an earlier term.
+    // A deposed leader claims leadership until it learns of its successor, but with an older term.
     const found = answers.flatMap((answer) => (answer.status === 'fulfilled' && answer.value ? [answer.value] : []))
     const leader = found.find(({ term }) => term === this.#term)?.member
     this.#leader = this.#members.find((member) => member === leader)
   }
 
-  /** Each term has one leader. */
+  /** A new term invalidates the known leader. */
   #sawTerm(term: number): void {
     if (term <= this.#term) return
     this.#term = term
     this.#leader = undefined
   }
 
-  /** Notes a revision that the followed etcd has reached. */
+  /** Records a revision that the etcd cluster is known to have reached. */
   saw(revision: number): void {
     this.#revision = Math.max(this.#revision, revision)
   }
 
-  /** Throws where an answer is not from the etcd that was reached first. @param least - what it must have reached */
+  /**
+   * Throws if a response comes from a different or rolled-back cluster. @param least - the minimum expected revision
+   */
   check({ cluster, revision }: EtcdHeader, least = 0): void {
     this.#cluster ??= cluster
     if (cluster !== this.#cluster) {
@@ -186,12 +190,12 @@ export class EtcdClient {
       throw storeError('STORE_OTHER_ETCD', { path: this.place, reason })
     }
     if (revision < least) {
-      const reason = `it is at revision ${revision}, and was at ${least} before`
+      const reason = `it is at revision ${revision}, but was previously at ${least}`
       throw storeError('STORE_OTHER_ETCD', { path: this.place, reason })
     }
   }
 
-  /** Opens a stream at the member that answered last. Whoever has it ends it, and calls `avoid()` when it broke. */
+  /** Opens a stream to the member that last responded. The caller must close it, and call `avoid()` if it breaks. */
   stream<Q, R>(method: EtcdMethod<Q, R>): { stream: ClientDuplexStream<Q, R>; avoid: () => void } {
     if (this.#closed) throw storeError('STORE_CLOSED', { path: this.place })
     const member = this.#member()
@@ -202,7 +206,7 @@ export class EtcdClient {
 
   #member(): Member {
     const member = this.#members[this.#current]
-    if (member === undefined) throw storeError('STORE_UNREACHABLE', { path: '', reason: 'no member is known' })
+    if (member === undefined) throw storeError('STORE_UNREACHABLE', { path: '', reason: 'no etcd member is known' })
     return member
   }
 
@@ -212,14 +216,14 @@ export class EtcdClient {
     if (at === this.#current) this.#current = (at + 1) % this.#members.length
   }
 
-  /** A new connection where there is none, or where the identity has changed since. */
+  /** Returns the member's connection, reconnecting if there is none or the TLS identity has changed. */
   #connected(member: Member): Client {
     const identity = this.#options.identity()
     if (member.client !== undefined && member.identity === identity) return member.client
     const outdated = member.client
     member.identity = identity
     member.client = connect(member.endpoint, identity, this.#options.maxReplyBytes)
-    // Streams and calls that run on the old connection finish first.
+    // Streams and calls on the old connection finish first.
     outdated?.close()
     return member.client
   }
@@ -227,12 +231,12 @@ export class EtcdClient {
   #once<Q, R>(member: Member, method: EtcdMethod<Q, R>, request: Q, timeoutMs: number, signal?: AbortSignal) {
     const { path, encode, decode } = wire(method)
     const { promise, resolve, reject } = Promise.withResolvers<R>()
-    // Everything that was seen before this is sent must be in its answer.
+    // The response must reflect every revision seen before the request is sent.
     const least = this.#revision
     const options = { deadline: this.#options.clock.wallMs() + Math.max(1, timeoutMs) }
     const done = (error: ServiceError | null, reply?: R) => {
       if (error) reject(error)
-      else if (reply === undefined) reject(new Error('etcd answered nothing'))
+      else if (reply === undefined) reject(new Error('etcd returned no response'))
       else {
         try {
           const header = method.newest?.(reply)
@@ -260,7 +264,7 @@ export class EtcdClient {
     return storeError('STORE_UNREACHABLE', { path: this.place, reason }, error)
   }
 
-  /** @param triedBefore - whether it was sent before, and may have happened then */
+  /** @param triedBefore - whether an earlier attempt was sent and may have been applied */
   #refused(error: ServiceError, triedBefore: boolean): Error {
     const facts = { path: this.place, reason: error.details || error.message }
     if (error.code === status.RESOURCE_EXHAUSTED && /space/.test(facts.reason)) {
@@ -277,9 +281,9 @@ export class EtcdClient {
 
 function isRetried({ code, details }: ServiceError): boolean {
   if (RETRIED.has(code)) return true
-  // A member that lags behind in applying its log asks to wait.
+  // Backpressure from a member that lags behind in applying its log.
   if (code === status.RESOURCE_EXHAUSTED) return /too many requests/.test(details)
-  // A learner answers hardly anything; until etcd 3.5 it says that it is unavailable.
+  // A learner rejects almost all requests. Up to etcd 3.5 it reports UNAVAILABLE instead.
   return code === status.FAILED_PRECONDITION && /not supported for learner/.test(details)
 }
 
@@ -293,20 +297,23 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
     'grpc.max_receive_message_length': maxReplyBytes,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 1_000,
-    // etcd refuses more than one ping in five seconds.
+    // etcd rejects more than one ping every five seconds.
     'grpc.keepalive_time_ms': 10_000,
     'grpc.keepalive_timeout_ms': 5_000,
     'grpc.service_config_disable_resolution': 1,
-    // Nobody asks the library for its statistics.
+    // The channelz statistics are not used.
     'grpc.enable_channelz': 0,
-    // The proxies in the environment are for the way to the internet.
+    // Proxies set in the environment are meant for internet access.
     'grpc.enable_http_proxy': 0,
     ...(identity?.serverName ? { 'grpc.ssl_target_name_override': identity.serverName } : {}),
   }
   return new Client(host, credentialsFor(protocol, identity), options)
 }
 
-/** All clients that show the same identity share one connection to each member: the gRPC library asks for the same object. */
+/**
+ * Clients with the same identity share one connection per member. The gRPC library shares it only for the same
+ * credentials object.
+ */
 const secured = new WeakMap<EtcdIdentity, ChannelCredentials>()
 
 function credentialsFor(protocol: string, identity: EtcdIdentity | undefined): ChannelCredentials {
@@ -319,14 +326,17 @@ function credentialsFor(protocol: string, identity: EtcdIdentity | undefined): C
   return made
 }
 
-/** A member that has lost its leader ends the stream, instead of keeping silent. */
+/** Makes a member that has lost its leader close the stream instead of going silent. */
 function requireLeader(): Metadata {
   const metadata = new Metadata()
   metadata.set('hasleader', 'true')
   return metadata
 }
 
-/** The gRPC library records the stack of each call, a tenth of its cost; its errors are clear without it. */
+/**
+ * The gRPC library captures a stack trace for each call, which is a tenth of the call's cost. Its errors are clear
+ * without it.
+ */
 function withoutStack<T>(begin: () => T): T {
   const frames = Error.stackTraceLimit
   Error.stackTraceLimit = 0

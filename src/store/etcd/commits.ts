@@ -1,12 +1,12 @@
 /**
- * The writing side of a server on etcd: one batch of transactions after the other, each exactly once.
+ * The write path of the etcd engine: commits batches of transactions sequentially, each exactly once.
  *
- * Every server has a key of its own (its fencing token) that each of its batches compares and writes. When an answer is lost,
- * the same batch is sent again: if the first one happened, the fencing token has moved on, and its value says that it was this
- * batch. A batch that is given up is fenced off by moving the fencing token, before anything else is written.
+ * Every server has its own key (its fencing token), which each of its batches compares and writes. If a response is
+ * lost, the same batch is resent: if the first attempt was applied, the token has changed and its value identifies this
+ * batch. An abandoned batch is fenced off by advancing the token before anything else is written.
  *
- * The fencing tokens of all servers together tell as well whether anything was committed since a revision, which is all that a
- * transaction expects that is too large for its keys to be compared one by one (large.ts).
+ * Together, the fencing tokens of all servers also show whether anything was committed since a revision. That is the
+ * only condition used by a transaction too large for per-key comparisons (large.ts).
  */
 import type { Clock, Metrics } from '#base'
 import type { EtcdTxn, EtcdTxnReply } from '#codec'
@@ -31,13 +31,13 @@ import {
   revisionsIn,
 } from './write-batch.ts'
 
-/** How long a batch may take, all attempts together: longer than an election of etcd's. */
+/** Total timeout for a batch across all attempts. Longer than an etcd leader election. */
 export const COMMIT_MS = 10_000
-/** Write batches that may wait for their changes while the next is sent. */
+/** Maximum committed batches that may await their watch events while the next batch is sent. */
 const MAX_ANSWERING = 8
-/** Errors that all who wait would meet as well. */
+/** Errors that every queued transaction would hit too. */
 const HOPELESS = ['STORE_UNREACHABLE', 'STORE_REPLACED', 'STORE_OTHER_ETCD'] as const
-/** Attempts to write the fencing token while it keeps changing. */
+/** Maximum attempts to write the fencing token while it keeps changing. */
 const MAX_MARK_ATTEMPTS = 4
 
 export interface CommitsOptions {
@@ -45,17 +45,17 @@ export interface CommitsOptions {
   readonly keyspace: Keyspace
   readonly clock: Clock
   readonly metrics: Metrics | undefined
-  /** This server's node ID, which no other has. */
+  /** This server's unique node ID. */
   readonly writer: string
-  /** Tells this process from an earlier one of the same server. */
+  /** Distinguishes this process from an earlier process of the same server. */
   readonly nonce: string
-  /** Resolves when every subscriber has what was changed up to a revision; then tells the last batch's revision. */
+  /** Resolves with the change log once every subscriber has received all changes up to a revision. */
   readonly delivered: (revision: number) => Promise<{ readonly lastBatch: number; has(revision: number): boolean }>
-  /** Called when the generation was gone at a revision. @throws where something else is the matter */
+  /** Called when the generation is found to be gone at a revision. @throws if the cause is not a replacement */
   readonly onReplaced: (revision: number) => Promise<void>
 }
 
-/** What became of a batch. `changed` is undefined where it is not known whether it changed anything. */
+/** A committed batch. `changed` is undefined if it is unknown whether the batch changed anything. */
 interface Done {
   readonly kind: 'done'
   readonly revision: number
@@ -64,7 +64,7 @@ interface Done {
 type Outcome =
   | Done
   | { readonly kind: 'conflict'; readonly revisions: ReadonlyMap<string, number> }
-  /** Another server has committed something between the look at a large transaction's keys and the write. */
+  /** Another server committed between reading a large transaction's keys and writing it. */
   | { readonly kind: 'contended' }
 
 export class Commits {
@@ -72,15 +72,15 @@ export class Commits {
   readonly #queue = new CommitQueue()
   readonly #delay: BatchDelay
   #keys: Generation
-  /** The mod revision of this server's fencing token; undefined when that is not known. */
+  /** The mod revision of this server's fencing token, or undefined if unknown. */
   #token: number | undefined
   #sequence = 0
   #pumping: Promise<void> | undefined
-  /** Resolves when the batch that is being sent, or whatever must not run beside one, is done. */
+  /** The write lock: resolves when the current batch or other exclusive task has finished. */
   #turn = Promise.resolve()
-  /** Since when a large transaction has been tried. */
+  /** When each large transaction first hit contention. */
   readonly #contended = new WeakMap<QueuedTransaction, number>()
-  /** Batches that are written, and not delivered yet. */
+  /** Batches that are committed but not yet delivered to subscribers. */
   readonly #answering = new Set<Promise<void>>()
 
   constructor(options: CommitsOptions, keys: Generation) {
@@ -90,8 +90,8 @@ export class Commits {
   }
 
   /**
-   * Begins, in a turn, to write into a generation: moves the fencing token, and so fences off what an earlier process of this
-   * server may still have on its way.
+   * Starts writing to a generation. Call it under the write lock. It advances the fencing token, which fences off any
+   * in-flight write from an earlier process of this server.
    *
    * @param token - the fencing token's revision, if it was just written
    * @returns the fencing token's revision
@@ -103,12 +103,12 @@ export class Commits {
     return this.#token
   }
 
-  /** The value for the fencing token of a generation that is about to be published. */
+  /** Returns the fencing token value for a generation that is about to be published. */
   newToken(): Buffer {
     return this.#nextToken().value
   }
 
-  /** Runs `task` while nothing is being written. */
+  /** Runs `task` under the write lock, so that no batch is written concurrently. */
   async inTurn<T>(task: () => Promise<T>): Promise<T> {
     const before = this.#turn
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -121,19 +121,19 @@ export class Commits {
     }
   }
 
-  /** Refuses all that waits. */
+  /** Rejects all queued transactions. */
   refuse(error: unknown): void {
     this.#queue.fail(error)
   }
 
-  /** @throws STORE_BUSY, through the queue */
+  /** @throws STORE_BUSY if the queue is full */
   add(queued: QueuedTransaction): void {
     this.#queue.add(queued)
     this.#delay.waiting(this.#queue.length)
     this.#pumping ??= this.#pump()
   }
 
-  /** Resolves when nothing waits. */
+  /** Resolves when no transaction is queued or pending. */
   async idle(): Promise<void> {
     await this.#pumping
     await Promise.all(this.#answering)
@@ -151,7 +151,7 @@ export class Commits {
     this.#pumping = undefined
   }
 
-  /** @returns how many were in the batch */
+  /** @returns the size of the batch */
   async #commitNext(): Promise<number> {
     const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(batchRule()) : []
     if (batch.length === 0) return 0
@@ -163,13 +163,13 @@ export class Commits {
       if (outcome.kind === 'conflict') this.#sortOut(batch, keys, outcome.revisions)
       else if (outcome.kind === 'contended') for (const queued of batch) this.#tryAgain(queued)
       else {
-        // Not waited for: the next batch is on its way to etcd while the changes of this one come from there.
+        // Not awaited: the next batch is sent while the watch delivers this batch's changes.
         const answering: Promise<void> = this.#answer(batch, outcome).finally(() => this.#answering.delete(answering))
         this.#answering.add(answering)
       }
     } catch (error) {
       this.#fail(batch, error)
-      // Who waits behind would wait as long for the same answer.
+      // The queued transactions would wait just as long for the same error.
       if (storeError.is(error, ...HOPELESS)) this.#queue.fail(error)
     }
     return batch.length
@@ -190,7 +190,7 @@ export class Commits {
     }
   }
 
-  /** Answers those whose expectations do not hold, and has the others tried again. */
+  /** Resolves the conflicting transactions with their conflicts, and requeues the others. */
   #sortOut(batch: readonly QueuedTransaction[], keys: Generation, revisions: ReadonlyMap<string, number>): void {
     const again: QueuedTransaction[] = []
     for (const queued of batch) {
@@ -201,7 +201,9 @@ export class Commits {
     this.#queue.putBack(again)
   }
 
-  /** Queues it behind all others, which it must not hold up, for as long as a commit may take. */
+  /**
+   * Requeues a contended transaction at the back, so that it does not block others, until the commit timeout expires.
+   */
   #tryAgain(queued: QueuedTransaction): void {
     const now = this.#options.clock.nowMs()
     const sinceMs = this.#contended.get(queued) ?? now
@@ -221,8 +223,8 @@ export class Commits {
   }
 
   /**
-   * @returns undefined if an expectation other than that of the fencing token did not hold; else where it was written, with the
-   *   reply unless that was lost
+   * @returns undefined if a comparison other than the fencing token's failed; otherwise the commit revision, and the
+   *   reply unless it was lost
    * @throws STORE_REPLACED, STORE_WRITER_CLASH
    */
   async #sendFenced(
@@ -245,7 +247,7 @@ export class Commits {
     if (found === undefined) throw await this.#replaced(reply)
     if (found.modRevision === token.expect) return undefined
     if (!found.value?.equals(token.value)) throw this.#clash()
-    // An earlier sending of this very request happened.
+    // An earlier attempt of this same request was applied.
     this.#token = found.modRevision
     return { revision: found.modRevision, reply: undefined }
   }
@@ -266,9 +268,9 @@ export class Commits {
   }
 
   /**
-   * The mod revisions of all its keys, as of the revision at which the first question was answered.
+   * Reads the mod revisions of all the transaction's keys, at the revision of the first read.
    *
-   * @returns undefined where that revision was compacted away before the last question
+   * @returns undefined if that revision was compacted before the last read
    */
   async #lookUp(
     transaction: Transaction,
@@ -290,8 +292,8 @@ export class Commits {
   }
 
   /**
-   * Finds out why nothing of the batch was written. Asking afterwards spares the batches that succeed, nearly all, the question.
-   * Transactions whose expectations hold by then are tried again.
+   * Reads the batch's keys to find which comparisons failed. Doing this afterwards spares successful batches, which are
+   * nearly all, the extra reads. Transactions whose conditions hold by then are retried.
    */
   async #conflict(batch: readonly Transaction[]): Promise<Outcome> {
     const question = encodeQuestion(expectedKeys(batch), this.#keys)
@@ -309,7 +311,7 @@ export class Commits {
   }
 
   /**
-   * Writes the fencing token, whatever its revision, so that nothing that is still on its way can succeed.
+   * Advances the fencing token from its current revision, so that no in-flight write can succeed.
    *
    * @throws STORE_REPLACED, STORE_WRITER_CLASH
    */

@@ -1,4 +1,6 @@
-/** The engine on real etcds against the contract, unchanged; run by `npm run test:etcd`. */
+/**
+ * Runs the engine contract tests against real etcd servers (`npm run test:etcd`).
+ */
 import { after } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { EtcdCluster, etcdBinary, oldEtcd } from '../../../test/support/etcd.ts'
@@ -6,7 +8,7 @@ import type { EngineUnderTest } from '../contract-fixture.ts'
 import { engineContract } from '../engine-contract.ts'
 import { openEtcd } from './engine.ts'
 
-/** The newest, and an old one where the suite command has brought it. */
+/** The latest etcd, plus an old version if the suite command has installed it. */
 const BINARIES = { 'the newest etcd': etcdBinary(), ...oldEtcd() }
 
 let stores = 0

@@ -1,12 +1,12 @@
 /**
- * The engine for several servers: the contract of ../engine.ts over etcd.
+ * The high-availability storage engine: implements ../engine.ts on etcd.
  *
- * Writers are batched into one transaction of etcd's (commits.ts); what changed comes back by one watch (watcher.ts), for
- * this server's own writes as for those of others, so every server has the same stream. A commit resolves when its
- * batch has come by that way. A datacenter's keys are laid out in keyspace.ts.
+ * Writes are batched into etcd transactions (commits.ts). All changes, including this server's own, come back through
+ * one watch (watcher.ts), so every server sees the same stream. A commit resolves once the watch has delivered its
+ * batch. keyspace.ts defines the key layout.
  *
- * Reads that must be linearizable ask etcd for the revision of the last commit of all and wait until the stream has
- * brought it. The same is done now and then, so that it is known how old what is in memory may be.
+ * A linearizable read fetches the revision of the latest commit from etcd and waits for the stream to reach it. A
+ * periodic heartbeat does the same, to bound the staleness of the in-memory state.
  */
 import { type Clock, codeOf, type Logger, type Metrics, messageOf, type Random, type Timer, uuid } from '#base'
 import type { EtcdKeyValue, EtcdRangeReply } from '#codec'
@@ -35,52 +35,54 @@ import { discard, sweep, writeDraft } from './replacement.ts'
 import { knownFault } from './versions.ts'
 
 /**
- * Records in one answer of a load, while they are small; and where they may be large, up to 1 MiB each. A member of etcd
- * holds an answer in memory twice, also one that turns out to be too large for us.
+ * Records per page during a load: for small records, and for records that may be up to 1 MiB each. An etcd member holds
+ * a response in memory twice, even one that the client then rejects as too large.
  */
 const PAGE_RECORDS = 250
 const PAGE_LARGE_RECORDS = 16
-/** What an answer should have, if its records are as large as those before. */
+/** Target page size, assuming that records are as large as in the previous page. */
 const PAGE_BYTES = 4_194_304
-/** How long a question to etcd may take, all attempts together. */
+/** Total timeout for an etcd read across all attempts. */
 const READ_MS = 10_000
-/** How long after a load the changes since are kept, for its subscription. */
+/** How long changes are retained after a load, so that the loader can subscribe. */
 const HOLD_MS = 1_000
-/** How often etcd is asked whether changes are missing here: within the two seconds that ordinary reads put up with. */
+/**
+ * Interval between checks that the stream is current. Below the two seconds of staleness that default reads tolerate.
+ */
 const HEARTBEAT_MS = 1_500
-/** How often etcd is asked which of its members leads. */
+/** Interval between etcd leader discoveries. */
 const LEADER_INTERVAL_MS = 5_000
-/** How often leftovers of restores are removed. */
+/** Interval between cleanups of data left over from restores. */
 const SWEEP_MS = 300_000
 
 export interface EtcdOptions {
-  /** The client URLs of etcd's members, the nearest first. */
+  /** The client URLs of the etcd members, nearest first. */
   readonly endpoints: readonly string[]
-  /** Returns the PEM texts for mutual TLS, or undefined for an etcd without TLS. */
+  /** Returns the PEM credentials for mTLS, or undefined for an etcd without TLS. */
   readonly identity: () => EtcdIdentity | undefined
   readonly datacenter: string
-  /** The prefix of all keys that are used in etcd; it ends with a slash. */
+  /** The prefix of all etcd keys. It ends with a slash. */
   readonly prefix: string
-  /** This server's node ID, which no other has. */
+  /** This server's unique node ID. */
   readonly writer: string
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
   readonly metrics?: Metrics
-  /** The largest answer that is taken from etcd; it must hold 16 records. */
+  /** Maximum size of an etcd response. It must fit 16 records. */
   readonly maxReplyBytes?: number
 }
 
-/** An engine on etcd, and what only it can be told. */
+/** The engine interface plus etcd-specific methods. */
 export interface EtcdEngine extends Engine {
-  /** Other members than those it was opened with. */
+  /** Replaces the list of etcd members. */
   useEndpoints(endpoints: readonly string[]): void
 }
 
 /**
- * Opens the store of a datacenter in etcd, or makes it there.
+ * Opens a datacenter's store in etcd, creating it if needed.
  *
- * @throws STORE_UNREACHABLE, STORE_REFUSED, STORE_FOREIGN, STORE_VERSION; nothing is written then
+ * @throws STORE_UNREACHABLE, STORE_REFUSED, STORE_FOREIGN, STORE_VERSION, in which case nothing is written
  */
 export async function openEtcd(options: EtcdOptions): Promise<EtcdEngine> {
   const client = new EtcdClient(options)
@@ -103,9 +105,9 @@ class OpenEtcd implements EtcdEngine {
   readonly #leases: EtcdLeases
   readonly #following: Following
   readonly #timers: Timer[] = []
-  /** The code of the error that the last heartbeat met. */
+  /** The error code of the last heartbeat, if it failed. */
   #silent: string | undefined
-  /** When etcd last confirmed that no change is missing here. */
+  /** When etcd last confirmed that the stream is current. */
   #confirmedMs: number
   #barrier: { readonly begun: boolean; readonly promise: Promise<number> } | undefined
   #closing: Promise<void> | undefined
@@ -148,13 +150,13 @@ class OpenEtcd implements EtcdEngine {
     await this.#commits.inTurn(() => this.#following.begin())
     const sweepAgain = () => {
       void sweep(this.#replacement).catch((error: unknown) => {
-        this.#options.log.debug('what a restore left behind was not removed', { error: messageOf(error) })
+        this.#options.log.debug('failed to clean up data left over from a restore', { error: messageOf(error) })
       })
     }
     sweepAgain()
     void this.#client.findLeader()
     void this.#judgeVersion().catch(() => {
-      // Asking may be forbidden; it is only for the warning.
+      // The status call may be denied, and is only needed for the warning.
     })
     this.#timers.push(
       clock.every(HEARTBEAT_MS, () => void this.#heartbeat()),
@@ -169,17 +171,17 @@ class OpenEtcd implements EtcdEngine {
     if (fault !== undefined) this.#options.log.warn(fault)
   }
 
-  /** Asks whether changes are missing here, and logs when that begins or ceases to fail. */
+  /** Checks that the stream is current, and logs when the check starts or stops failing. */
   async #heartbeat(): Promise<void> {
     const { log } = this.#options
     try {
       await this.barrier()
-      if (this.#silent !== undefined) log.info('etcd answers again')
+      if (this.#silent !== undefined) log.info('etcd is responding again')
       this.#silent = undefined
     } catch (error) {
       const code = codeOf(error)
       if (code !== this.#silent && !this.#closing) {
-        log.error('cannot ask etcd what is new, reads go on from memory', { error: messageOf(error) })
+        log.error('failed to check etcd for changes, serving reads from memory', { error: messageOf(error) })
       }
       this.#silent = code
     }
@@ -197,9 +199,9 @@ class OpenEtcd implements EtcdEngine {
       this.#options.metrics?.count('hanse.store.replaced')
       return { revision }
     } finally {
-      // Removes what was replaced, or the draft if it was not published: a full etcd has no space for both.
+      // Delete the replaced generation, or the draft if it was not published: a nearly full etcd has no space for both.
       await discard(this.#replacement, draft).catch((error: unknown) => {
-        this.#options.log.warn('the replaced records are not removed yet', { error: messageOf(error) })
+        this.#options.log.warn('failed to delete the replaced records, will retry later', { error: messageOf(error) })
       })
     }
   }
@@ -222,7 +224,9 @@ class OpenEtcd implements EtcdEngine {
     }
   }
 
-  /** @param revision - at which the generation was the datacenter's: it may be replaced, and removed, meanwhile */
+  /**
+   * @param revision - a revision at which the generation was current; it may be replaced and deleted during the load
+   */
   async #loadPages(
     onRecords: (batch: readonly StoredRecord[]) => void,
     keys: Generation,
@@ -238,7 +242,7 @@ class OpenEtcd implements EtcdEngine {
         page = await this.#read(after === '' ? question : { ...question, key: `${after}\0` })
       } catch (error) {
         if (limit === PAGE_LARGE_RECORDS || !storeError.is(error, 'STORE_REFUSED', 'STORE_UNREACHABLE')) throw error
-        // Large records may follow small ones, and be more than an answer holds or brings in time.
+        // Large records may follow small ones and exceed the response size limit or the timeout.
         limit = most = PAGE_LARGE_RECORDS
         continue
       }
@@ -253,7 +257,7 @@ class OpenEtcd implements EtcdEngine {
     }
   }
 
-  /** The current generation, the revision at which it was current, and that of the last commit. */
+  /** Returns the current generation, a revision at which it was current, and the revision of the latest commit. */
   async #current(): Promise<{ readonly keys: Generation; readonly revision: number; readonly lastCommit: number }> {
     for (;;) {
       const watcher = await this.#following.followed()
@@ -261,13 +265,13 @@ class OpenEtcd implements EtcdEngine {
       const { kvs, header } = await this.#read(allBelow(keys.writers, { keysOnly: true }))
       const revision = header?.revision ?? 0
       if (this.#following.hasOwn(kvs, keys)) return { keys, revision, lastCommit: highest(kvs) }
-      // Without this server's fencing token the generation was replaced, and does not show the last commit.
+      // If this server's fencing token is missing, the generation was replaced and does not reflect the latest commit.
       await this.#following.verify()
       await watcher.replaced(revision)
     }
   }
 
-  /** @throws STORE_HISTORY_GONE where the revision that is read was compacted away meanwhile */
+  /** @throws STORE_HISTORY_GONE if the requested revision has been compacted */
   async #read(question: ReturnType<typeof rangeOf>) {
     try {
       return await this.#client.call(range, question, { timeoutMs: READ_MS })
@@ -298,7 +302,7 @@ class OpenEtcd implements EtcdEngine {
     return promise
   }
 
-  /** Asks etcd for its revision. All who ask in one turn of the event loop share the question. */
+  /** Fetches the latest revision from etcd. All calls in one event-loop tick share one request. */
   barrier(): Promise<number> {
     if (this.#closing) return Promise.reject(this.#closed())
     if (this.#barrier && !this.#barrier.begun) return this.#barrier.promise

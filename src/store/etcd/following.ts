@@ -1,8 +1,8 @@
 /**
- * What an engine on etcd follows: the generation of keys that is the datacenter's now, by one watch into one log.
+ * Tracks the datacenter's current generation of etcd keys, feeding one watch into one change log.
  *
- * It begins anew where history was compacted away, and goes over to the next generation where all was replaced, by this
- * server or by another. Whoever needs a revision waits here until the watch has brought it, over such changes too.
+ * It resyncs after a compaction, and switches to the next generation when any server replaces the store. Callers wait
+ * here until the watch has delivered a revision, even across such restarts.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { EtcdKeyValue } from '#codec'
@@ -15,9 +15,9 @@ import type { Generation, GenerationPlace, Keyspace } from './keyspace.ts'
 import { type Draft, publish } from './replacement.ts'
 import { Watcher } from './watcher.ts'
 
-/** The time between attempts to follow a new generation, or to begin anew after a gap. */
+/** Delay between attempts to watch a new generation or to resync after a gap. */
 const FOLLOW_RETRY_MS = 500
-/** How long the stream may take to bring a change that etcd has confirmed. */
+/** How long the watch may take to deliver a change that etcd has acknowledged. */
 const DELIVERY_MS = 10_000
 
 export interface FollowingOptions {
@@ -27,23 +27,23 @@ export interface FollowingOptions {
   readonly writer: string
   readonly clock: Clock
   readonly log: Logger
-  /** Writes go into the generation that is followed. */
+  /** The committer, which writes to the generation being watched. */
   readonly commits: () => Commits
-  /** The error for those who subscribe after close(). */
+  /** Creates the error for calls after close(). */
   readonly closed: () => Error
 }
 
 export class Following {
   readonly #options: FollowingOptions
-  /** Replaced with each generation, and where history was lost. */
+  /** Replaced on each new generation and after each resync. */
   #keys: Generation
   #log = new ChangeLog(0)
   #watcher: Watcher | undefined
-  /** Resolves when there is a watcher again. */
+  /** Resolves when the watch has been re-established. */
   #following = Promise.resolve()
   /** Whether this server is publishing a generation. */
   #publishing = false
-  /** The name of the store, as the store itself says it. */
+  /** The store's unique name, as recorded in etcd. */
   #store = ''
   #closed = false
 
@@ -60,31 +60,31 @@ export class Following {
     return this.#log
   }
 
-  /** Resolves when something is followed. @throws why nothing is */
+  /** Resolves when the watch is running. @throws the error that prevents it */
   get ready(): Promise<void> {
     return this.#following
   }
 
-  /** @param store - its name when it was opened */
+  /** @param store - the store's name when it was opened */
   isOf(store: string): void {
     this.#store = store
   }
 
-  /** @throws STORE_OTHER_ETCD and others, where what answers now is not the store that was opened */
+  /** @throws STORE_OTHER_ETCD and others, if etcd no longer holds the store that was opened */
   verify() {
     const { client, keyspace, datacenter } = this.#options
     return verify(client, keyspace, datacenter, this.#store)
   }
 
-  /** Called when the generation that is written to was gone at a revision. */
+  /** Called when a write finds that its generation is gone at a revision. */
   async replaced(revision: number): Promise<void> {
     await this.verify()
     void this.#watcher?.replaced(revision)
   }
 
   /**
-   * Begins to follow the current generation, in a turn of the commits. `published` is one that this engine has just
-   * made.
+   * Starts watching the current generation. Call it under the write lock. `published` is a generation that this engine
+   * has just published.
    */
   async begin(published?: GenerationPlace): Promise<void> {
     const { clock, log } = this.#options
@@ -122,34 +122,35 @@ export class Following {
     return keys.writer(this.#options.writer)
   }
 
-  /** Whether a generation has this server's fencing token; one without it was replaced. */
+  /** Whether a generation has this server's fencing token. If not, the generation was replaced. */
   hasOwn(tokens: readonly EtcdKeyValue[] | null, keys: Generation): boolean {
     const own = this.#own(keys)
     return tokens?.some(({ key }) => key === own) ?? false
   }
 
-  /** History was compacted away, or all was replaced: subscribers were told, and load again. */
+  /** Restarts the watch after a compaction or a replacement. Subscribers have been notified and will reload. */
   #followAgain(reason: unknown): void {
     const { clock, log } = this.#options
     if (this.#closed) return
-    log.warn('the stream of changes from etcd has a gap, following anew', { reason: messageOf(reason) })
+    log.warn('the etcd change stream has a gap, restarting the watch', { reason: messageOf(reason) })
     const attempt = () => {
       if (this.#closed) return
       this.#following = this.#options.commits().inTurn(async () => {
-        // A restore may have begun to follow meanwhile. Beginning is a write, and reads would fail with it where etcd is full.
+        // A restore may have restarted the watch meanwhile. Restarting needs a write, which would make reads fail if
+        // etcd is full.
         if (this.#watcher === undefined) await this.begin()
       })
-      // Those who await it get the error as well.
+      // Callers that await the promise get the error too.
       this.#following.catch((error: unknown) => {
         if (this.#closed) return
-        log.warn('cannot follow etcd, trying again', { error: messageOf(error) })
+        log.warn('failed to watch etcd, retrying', { error: messageOf(error) })
         clock.after(FOLLOW_RETRY_MS, attempt)
       })
     }
     attempt()
   }
 
-  /** Returns the watcher that follows etcd now. @throws the reason why there is none */
+  /** Returns the active watcher. @throws the error that prevents watching */
   async followed(): Promise<Watcher> {
     for (;;) {
       const following = this.#following
@@ -160,15 +161,15 @@ export class Following {
   }
 
   /**
-   * Resolves when subscribers have everything up to a revision. Limited in time, because etcd may die after it has answered a
-   * write and before it tells of the change.
+   * Resolves when subscribers have received everything up to a revision. It has a timeout, because etcd may die after
+   * acknowledging a write and before sending the watch event.
    *
-   * @throws STORE_UNREACHABLE when that takes too long; the reason why it cannot come
+   * @throws STORE_UNREACHABLE on timeout; any error that prevents delivery
    */
   async delivered(revision: number): Promise<void> {
     const { clock, client } = this.#options
     const { promise: late, reject } = Promise.withResolvers<never>()
-    const reason = `it has something at revision ${revision}, and its stream of changes does not tell what`
+    const reason = `its watch stream has not delivered the change at revision ${revision}`
     const timer = clock.after(DELIVERY_MS, () =>
       reject(storeError('STORE_UNREACHABLE', { path: client.place, reason })),
     )
@@ -179,7 +180,7 @@ export class Following {
     }
   }
 
-  /** If history was lost meanwhile, subscribers load again, and have the revision then. */
+  /** If history was compacted meanwhile, subscribers reload and get the revision that way. */
   async #reached(revision: number): Promise<void> {
     for (;;) {
       const watcher = await this.followed()
@@ -191,7 +192,7 @@ export class Following {
     }
   }
 
-  /** Makes a draft the datacenter's generation, in a turn of the commits, and follows it. */
+  /** Publishes a draft as the current generation and starts watching it. Call it under the write lock. */
   async publish(draft: Draft): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#following = promise
@@ -205,7 +206,7 @@ export class Following {
       this.#options.commits().refuse(storeError('STORE_REPLACED', { revision: floor }))
       return floor
     } catch (error) {
-      // It may have been published: the current generation is looked up.
+      // The draft may have been published anyway, so look up the current generation.
       this.#watcher?.end(error)
       this.#followAgain(error)
       throw error

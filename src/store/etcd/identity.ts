@@ -1,7 +1,7 @@
 /**
- * Which datacenter a prefix in etcd belongs to: written by the first server, and checked by all others.
+ * Records which datacenter owns an etcd prefix. The first server writes the ID key, and all others verify it.
  *
- * Keys that are below the prefix without saying what they are, or that belong to another datacenter, are left alone.
+ * A prefix that has keys but no ID key, or that belongs to another datacenter, is never modified.
  */
 import { storeError } from '../errors.ts'
 import { STORE_VERSION } from '../version.ts'
@@ -10,16 +10,16 @@ import type { GenerationPlace, Keyspace } from './keyspace.ts'
 import { range, txn } from './methods.ts'
 import { allBelow, answerTo, expectRevision, foundBy, putOf, rangeOf, readOf } from './operations.ts'
 
-/** How long the first contact may take: a datacenter's etcd may be starting as well. */
+/** Timeout for the first contact. Long, because etcd may be starting too. */
 const ESTABLISH_MS = 30_000
-/** How long a look at whether it is still the same store may take. */
+/** Timeout for verifying that etcd still holds the same store. */
 const VERIFY_MS = 2_000
 
 /**
- * Claims the prefix for the datacenter, unless it is claimed already.
+ * Claims the prefix for the datacenter, unless it is already claimed.
  *
- * @param name - a unique name for the store, if it is made here
- * @returns the name of the store that is there now
+ * @param name - a unique name for the store, used if it is created now
+ * @returns the name of the existing or new store
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE, STORE_REFUSED
  */
 export async function establish(
@@ -44,7 +44,7 @@ export async function establish(
   const stored = foundBy(found, 0)?.value?.toString()
   if (stored !== undefined) return check(stored, client.place, datacenter)
   if ((answerTo(found, 1)?.range?.count ?? 0) > 0) {
-    throw foreign(client.place, `the keys below "${keyspace.prefix}" are not Hanse's`)
+    throw foreign(client.place, `the keys under "${keyspace.prefix}" were not written by Hanse`)
   }
   const own = Buffer.from(JSON.stringify({ layout: STORE_VERSION, datacenter, name }))
   const made = await client.call(
@@ -56,27 +56,30 @@ export async function establish(
     },
     limits,
   )
-  // Another server of this datacenter may have been quicker.
+  // Another server of this datacenter may have won the race.
   return made.succeeded ? name : check(foundBy(made, 0)?.value?.toString() ?? '', client.place, datacenter)
 }
 
 /**
- * Checks that the store is still the one with this name.
+ * Verifies that etcd still holds the store with this name.
  *
- * @returns the member of etcd that says so
+ * @returns the etcd member that responded
  * @throws STORE_OTHER_ETCD, STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE
  */
 export async function verify(client: EtcdClient, keyspace: Keyspace, datacenter: string, name: string) {
   const { kvs, header } = await client.call(range, rangeOf(keyspace.id), { timeoutMs: VERIFY_MS })
   const stored = kvs?.[0]?.value?.toString()
   if (stored === undefined || check(stored, client.place, datacenter) !== name) {
-    const reason = stored === undefined ? 'it is empty' : 'its data was made anew'
+    const reason = stored === undefined ? 'it is empty' : 'its data was recreated'
     throw storeError('STORE_OTHER_ETCD', { path: client.place, reason })
   }
   return { member: header?.member }
 }
 
-/** Makes earlier releases refuse the store. Another server may do it at the same time. @throws STORE_UNREACHABLE */
+/**
+ * Raises the store's layout version so that earlier releases reject it. Safe to run concurrently on several servers.
+ * @throws STORE_UNREACHABLE
+ */
 export async function raiseVersion(client: EtcdClient, keyspace: Keyspace): Promise<void> {
   const limits = { timeoutMs: ESTABLISH_MS }
   const { kvs } = await client.call(range, rangeOf(keyspace.id), limits)
@@ -93,7 +96,7 @@ export async function generationNow(client: EtcdClient, keyspace: Keyspace): Pro
   const { kvs } = await client.call(range, rangeOf(keyspace.generation), { timeoutMs: ESTABLISH_MS })
   const number = Number(kvs?.[0]?.value?.toString())
   if (!Number.isSafeInteger(number)) {
-    throw foreign(client.place, `"${keyspace.generation}" is not the number that Hanse keeps there`)
+    throw foreign(client.place, `"${keyspace.generation}" does not hold a valid generation number`)
   }
   return { number, floor: kvs?.[0]?.modRevision ?? 0 }
 }
@@ -104,21 +107,20 @@ function check(stored: string, place: string, datacenter: string): string {
   try {
     id = JSON.parse(stored)
   } catch {
-    throw foreign(place, 'what says to whom its keys belong is not JSON')
+    throw foreign(place, 'its ID key is not valid JSON')
   }
   const { layout, datacenter: owner, name } = Object(id)
   if (typeof layout !== 'number' || typeof owner !== 'string') {
-    throw foreign(place, 'what says to whom its keys belong has no layout and datacenter')
+    throw foreign(place, 'its ID key has no layout or datacenter')
   }
   if (layout > STORE_VERSION) {
     throw storeError('STORE_VERSION', {
       path: place,
-      reason: `its layout is ${layout}, this version knows ${STORE_VERSION}`,
+      reason: `its layout version is ${layout}, but this release supports up to ${STORE_VERSION}`,
     })
   }
-  if (owner !== datacenter)
-    throw foreign(place, `its keys belong to datacenter "${owner}", this one is "${datacenter}"`)
-  if (typeof name !== 'string') throw foreign(place, 'what says to whom its keys belong has no name')
+  if (owner !== datacenter) throw foreign(place, `its keys belong to datacenter "${owner}", not "${datacenter}"`)
+  if (typeof name !== 'string') throw foreign(place, 'its ID key has no name')
   return name
 }
 

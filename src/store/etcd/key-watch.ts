@@ -1,23 +1,23 @@
 /**
- * Follows one key of etcd. Callers must be able to read the key as well: the stream may break, or fall silent.
+ * Watches a single etcd key. Callers must also be able to poll the key, because the stream may break or stall.
  */
 import { ETCD_EVENT_DELETE, type EtcdKeyValue, type EtcdWatchReply } from '#codec'
 import type { EtcdClient } from './client.ts'
 import { watch } from './methods.ts'
 
 export interface KeyWatchHandlers {
-  /** The stream has begun: from here on changes come by themselves. */
+  /** Called once the watch is established. */
   readonly onBegin: () => void
-  /** The key as it is now; undefined when it was deleted. */
+  /** Called with the key's new state, or undefined if it was deleted. */
   readonly onChange: (kv: EtcdKeyValue | undefined) => void
-  /** Comes once: nothing more is told. */
+  /** Called once when the stream breaks. No further callbacks follow. */
   readonly onBreak: () => void
 }
 
 /**
- * Tells of every change of a key after a revision.
+ * Reports every change to a key after a revision.
  *
- * @returns what ends it
+ * @returns a function that cancels the watch
  */
 export function watchKey(client: EtcdClient, key: string, after: number, handlers: KeyWatchHandlers): () => void {
   const { stream } = client.stream(watch)
@@ -36,7 +36,7 @@ export function watchKey(client: EtcdClient, key: string, after: number, handler
     try {
       if (header) client.check(header)
     } catch {
-      // Another etcd answers here: the next call reports it.
+      // A different etcd cluster responded. The next call will report the error.
       return broke()
     }
     if (canceled) return broke()

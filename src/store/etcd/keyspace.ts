@@ -1,16 +1,15 @@
 /**
- * Where a datacenter's data is in etcd. Below a prefix of its own, `hanse/dc1/` unless configured otherwise:
+ * The layout of a datacenter's keys in etcd, under a prefix that defaults to `hanse/dc1/`:
  *
- * - `id`: what this is: the version of what is stored, the datacenter and a name that no other store has, as JSON
- * - `generation`: a number; the records of one generation are the datacenter's, those of others are being written
- *   (a restore) or removed
- * - `draft/<generation>`: names, under a lease, a generation that is being written
+ * - `id`: JSON with the layout version, the datacenter and a unique store name
+ * - `generation`: the number of the current generation; other generations are being written by a restore, or deleted
+ * - `draft/<generation>`: marks, under a lease, a generation that is being written
  * - `g/<generation>/r/<key>`: the records
- * - `g/<generation>/w/<writer>`: one small key for every server, changed by each of its commits (see commits.ts); the
- *   highest of their revisions is the revision of the last commit of all
- * - `lease/<name>`: who has a duty, written again and again by whoever has it
+ * - `g/<generation>/w/<writer>`: each server's fencing token, updated by each of its commits (see commits.ts); the
+ *   highest of their revisions is the revision of the latest commit
+ * - `lease/<name>`: the holder of a lease, rewritten on each renewal
  *
- * A watch of `g/<generation>/` is therefore all that changes.
+ * One watch on `g/<generation>/` therefore sees every change.
  */
 
 export class Keyspace {
@@ -46,8 +45,8 @@ export class Keyspace {
   }
 
   /**
-   * Returns what stands in a key in the place of a generation's number, or undefined for a key that is not below
-   * `generations`. Only what numberOf() knows is one: others may have put their own keys there.
+   * Returns the generation segment of a key, or undefined if the key is not under `generations`. Validate it with
+   * numberOf(), because other applications may have put keys there.
    */
   partIn(stored: string): string | undefined {
     return stored.startsWith(this.generations) ? stored.slice(this.generations.length).split('/')[0] : undefined
@@ -58,10 +57,10 @@ export class Keyspace {
   }
 }
 
-/** Which generation of records is the datacenter's, and since which revision. */
+/** The current generation's number, and the revision at which it became current. */
 export interface GenerationPlace {
   readonly number: number
-  /** The revision that made it the datacenter's: records that were written before count as written then. */
+  /** The revision that published the generation. Records written earlier are reported with this revision. */
   readonly floor: number
 }
 
@@ -73,7 +72,7 @@ export class Generation {
   readonly writers: string
   readonly #records: string
 
-  /** Mod revisions, in etcd, of the records that were written before the floor and have not changed since. */
+  /** The real etcd mod revisions of records that were written before the floor and have not changed since. */
   readonly #early = new Map<string, number>()
 
   constructor(prefix: string, { number, floor }: GenerationPlace) {
@@ -92,7 +91,7 @@ export class Generation {
     return this.#records + key
   }
 
-  /** Takes note of where etcd has a record that counts as written at the floor. */
+  /** Remembers the real mod revision of a record that is reported with the floor revision. */
   noteEarly(key: string, modRevision: number): void {
     if (modRevision < this.floor) this.#early.set(key, modRevision)
   }
@@ -101,12 +100,12 @@ export class Generation {
     this.#early.delete(key)
   }
 
-  /** The revision that etcd knows a record by, of which callers know `revision`. */
+  /** Translates a record's reported revision to its real mod revision in etcd. */
   inEtcd(key: string, revision: number): number {
     return revision === this.floor ? (this.#early.get(key) ?? revision) : revision
   }
 
-  /** Returns the key of the record that is stored under `stored`, or undefined where that is no record. */
+  /** Returns the record key for an etcd key, or undefined if the etcd key is not a record. */
   keyOf(stored: string): string | undefined {
     return stored.startsWith(this.#records) ? stored.slice(this.#records.length) : undefined
   }
@@ -116,13 +115,13 @@ export class Generation {
   }
 }
 
-/** Returns the number of a generation as it stands in keys, or undefined for a text that none is written as. */
+/** Parses a generation number from a key segment. Returns undefined unless it is in canonical form. */
 export function numberOf(part: string): number | undefined {
   const number = Number(part)
   return Number.isSafeInteger(number) && String(number) === part ? number : undefined
 }
 
-/** The end of the range of all keys with a prefix that ends in a slash. */
+/** Returns the exclusive range end for all keys under a prefix that ends in a slash. */
 export function endOf(prefix: string): string {
   return `${prefix.slice(0, -1)}0`
 }

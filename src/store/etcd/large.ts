@@ -1,9 +1,9 @@
 /**
- * A transaction with more keys than etcd compares or writes in one (`--max-txn-ops`). Pure.
+ * Encodes transactions that exceed etcd's operation limit (`--max-txn-ops`). Pure.
  *
- * The writes are groups within etcd's transaction, because the limit counts for each group anew. Expectations that are
- * too many to be compared with them are looked up at one revision; then the transaction is written on the condition that
- * no server has committed anything since, which is one comparison: of all their fencing tokens.
+ * Writes are split into nested transactions, because the limit applies to each separately. If there are too many
+ * conditions to include, their keys are first read at one revision. The transaction is then committed on the condition
+ * that no server has committed since, which takes a single range comparison over all fencing tokens.
  */
 import type { EtcdCompare, EtcdTxn } from '#codec'
 import type { Transaction } from '../engine.ts'
@@ -14,20 +14,20 @@ import { countExpectations, expectationsOf, expectedKeys, type FencingToken, MAX
 /** Half of etcd's limit, which counts the comparisons of the outer transaction and the writes of a group together. */
 const HALF = MAX_OPERATIONS / 2
 
-/** Whether its expectations have to be looked up before. */
+/** Whether the transaction's conditions must be checked by reading before the commit. */
 export function needsFence(transaction: Transaction): boolean {
   return countExpectations(transaction) >= HALF
 }
 
-/** The keys that it has expectations of, as many at a time as can be asked for. */
+/** Returns the keys of the transaction's conditions, in groups that each fit one etcd request. */
 export function questionsOf(transaction: Transaction): string[][] {
   return inGroups(expectedKeys([transaction]), MAX_OPERATIONS)
 }
 
 /**
- * Returns a transaction that is too large for a batch as one of etcd's, in which its operations are grouped.
+ * Encodes a transaction that is too large for a batch as an etcd transaction with nested groups of writes.
  *
- * @param fence - the revision at which its expectations held; undefined for one that does not need it
+ * @param fence - the revision at which its conditions held, or undefined if they are compared directly
  */
 export function encodeLarge(
   transaction: Transaction,

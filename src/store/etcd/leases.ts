@@ -1,12 +1,13 @@
 /**
- * Duties that one server of a datacenter has at a time: a key in etcd that its holder writes again and again.
+ * Leases for leader election on etcd: a key that its holder keeps rewriting.
  *
- * Who waits follows the key, and takes the duty over when it is deleted or has not changed for its time to live, counted
- * from when *this* server first saw it so; the holder counts from when it *sent* the last write that was answered, and
- * stops before that. So two never have it at a time, whatever the network does, and no clocks are compared.
+ * A waiting server watches the key and takes over when the key is deleted or has not changed for its TTL, counted from
+ * when *that* server first saw the current value. The holder counts from when it *sent* its last acknowledged write,
+ * and so stops earlier. Two servers therefore never hold a lease at once, whatever the network does, and no clocks are
+ * compared.
  *
- * etcd's own leases are not used for this: a leader of etcd's that was frozen and wakes up ends leases that its successor
- * has renewed (seen with 3.5.1), and the next server had the duty before the holder could know.
+ * etcd's native leases are not used: a frozen etcd leader that resumes expires leases that its successor has renewed
+ * (seen with 3.5.1), so another server could take over before the holder knew.
  */
 import { type Clock, messageOf, type Random, sleep, type Timer } from '#base'
 import type { EtcdKeyValue } from '#codec'
@@ -18,17 +19,17 @@ import type { Keyspace } from './keyspace.ts'
 import { range, txn } from './methods.ts'
 import { deleteOf, expectRevision, foundBy, putOf, rangeOf, readOf } from './operations.ts'
 
-/** Between two attempts to get a duty that seems to be free, or that cannot be followed. */
+/** Delay between attempts to acquire a lease that appears free or cannot be watched. */
 const RETRY_MS = 250
-/** How many times a holder renews its lease in one time to live. */
+/** Renewals per TTL. */
 const RENEWALS = 3
-/** Others wait this much longer than the holder counts: its timer may be late. */
+/** Extra time that other servers wait beyond the TTL, because the holder's timer may fire late. */
 const GRACE_MS = 250
-/** Times that writing a claim may find an older one of the same holding. */
+/** Maximum write attempts when a claim write finds an older write from the same holder. */
 const MAX_WRITES = 3
-/** How long a call may take that decides nothing by itself. */
+/** Timeout for calls that do not affect lease safety. */
 const CALL_MS = 5_000
-/** How long giving a duty up may take; others take it over anyway where this fails. */
+/** Timeout for releasing a lease. If the release fails, other servers take over after the TTL. */
 const RELEASE_MS = 2_000
 
 export interface LeasesOptions {
@@ -38,22 +39,22 @@ export interface LeasesOptions {
   readonly random: Random
 }
 
-/** What the key of a duty says. */
+/** The value stored in a lease key. */
 interface Claim {
   readonly holder: string
-  /** Tells this holding from all others, of the same server too. */
+  /** Identifies this acquisition, even among those of the same server. */
   readonly token: string
-  /** Counts what was written in this holding. */
+  /** Counts the writes since this acquisition. */
   readonly turn: number
   readonly ttlMs: number
 }
 
-/** A claim, and where etcd has it. */
+/** A claim with its mod revision in etcd. */
 interface Stored extends Claim {
   readonly modRevision: number
 }
 
-/** One holding of a duty, from grant to end. */
+/** A held lease, from acquisition to release. */
 interface Holding {
   readonly key: string
   readonly duty: AbortController
@@ -65,9 +66,9 @@ export class EtcdLeases {
   readonly #options: LeasesOptions
   readonly #closing = new AbortController()
   readonly #releases = new Set<() => Promise<void>>()
-  /** Key → its claim, and since when it has been seen unchanged. */
+  /** The latest claim seen for each key, and when it was first seen. */
   readonly #seen = new Map<string, { readonly claim: Stored; readonly sinceMs: number }>()
-  /** Keys whose changes come by themselves. */
+  /** Keys with an active watch. */
   readonly #followed = new Set<string>()
 
   constructor(options: LeasesOptions) {
@@ -119,14 +120,14 @@ export class EtcdLeases {
   }
 
   #note(key: string, claim: Stored): void {
-    // A stream may tell of a change after a question has found a later one.
+    // The watch may report a change after a read has already found a later one.
     if ((this.#seen.get(key)?.claim.modRevision ?? 0) >= claim.modRevision) return
     this.#seen.set(key, { claim, sinceMs: this.#options.clock.nowMs() })
   }
 
   /**
-   * Waits while another server renews its claim: until the key is deleted or its holder has been silent for too long. A
-   * stream that breaks only makes us ask sooner, and one that tells nothing is taken for silence: asking decides.
+   * Waits until the key is deleted or its holder stops renewing it for the TTL. The watch is only an optimization: a
+   * broken stream triggers an earlier read, a stalled stream looks like a missed renewal, and the read decides.
    */
   async #follow(key: string, stop: AbortSignal): Promise<void> {
     const { client, clock } = this.#options
@@ -165,14 +166,14 @@ export class EtcdLeases {
     stop.throwIfAborted()
   }
 
-  /** Whether its holder has been silent for so long that it must have given the duty up. */
+  /** Whether the claim has gone unrenewed for so long that its holder must have given up the lease. */
   #isOver(key: string, { ttlMs, modRevision }: Stored): boolean {
     const seen = this.#seen.get(key)
     if (seen?.claim.modRevision !== modRevision) return false
     return this.#options.clock.nowMs() - seen.sinceMs >= ttlMs + GRACE_MS
   }
 
-  /** Takes the duty if nobody has it. @throws the reason of `stop` */
+  /** Acquires the lease if it is free. @throws the abort reason of `stop` */
   async #try(name: string, { ttlMs, holder }: LeaseOptions, stop: AbortSignal): Promise<Holding | undefined> {
     const { keyspace, clock, random } = this.#options
     const key = keyspace.lease(name)
@@ -185,20 +186,20 @@ export class EtcdLeases {
       const stored = await this.#write(key, own, claim?.modRevision ?? 0, limits)
       if (stored === undefined) return undefined
       const holding: Holding = { key, duty: new AbortController(), claim: stored, timers: [] }
-      // A caller that was aborted meanwhile must not keep it from the others.
+      // A caller that aborted meanwhile must not block other servers.
       if (stop.aborted) await this.#giveUp(holding, stop.reason)
       else this.#hold(name, holding, ttlMs, sentMs)
       stop.throwIfAborted()
       return holding
     } catch (error) {
       stop.throwIfAborted()
-      // An etcd that cannot write cannot say who has the duty: nobody new gets it meanwhile.
+      // While etcd cannot accept writes, no server can acquire the lease, so keep waiting.
       if (storeError.is(error, ...WAITED_FOR)) return undefined
       throw error
     }
   }
 
-  /** Writes the key where it is as known. @returns undefined where another one was quicker */
+  /** Writes the claim by compare-and-set on the known revision. @returns undefined if another server won the race */
   async #write(key: string, claim: Claim, known: number, limits: CallLimits): Promise<Stored | undefined> {
     const value = Buffer.from(JSON.stringify(claim))
     let expect = known
@@ -211,12 +212,15 @@ export class EtcdLeases {
       if (reply.succeeded) return { ...claim, modRevision: reply.header?.revision ?? 0 }
       const found = claimIn(foundBy(reply, 0))
       if (found?.token !== claim.token) return undefined
-      // One whose answer was lost is sent again, and finds what it wrote.
+      // A retry after a lost response finds its own write.
       if (found.turn === claim.turn) return found
-      // An earlier write that had timed out happened after all: this one goes on from there.
+      // An earlier write that timed out was applied after all, so continue from its revision.
       expect = found.modRevision
     }
-    throw storeError('STORE_UNREACHABLE', { path: this.#options.client.place, reason: 'its answers contradict' })
+    throw storeError('STORE_UNREACHABLE', {
+      path: this.#options.client.place,
+      reason: 'its responses are inconsistent',
+    })
   }
 
   #hold(name: string, holding: Holding, ttlMs: number, sentMs: number): void {
@@ -225,7 +229,7 @@ export class EtcdLeases {
     let end: Timer | undefined
     const confirm = (fromMs: number) => {
       end?.cancel()
-      const silent = () => lose(`etcd did not answer for ${ttlMs} ms`)
+      const silent = () => lose(`etcd did not respond for ${ttlMs} ms`)
       end = clock.after(Math.max(0, fromMs + ttlMs - clock.nowMs()), silent)
       holding.timers = [end, renewal]
     }
@@ -241,13 +245,13 @@ export class EtcdLeases {
         const limits = { timeoutMs: ttlMs, signal: holding.duty.signal }
         const stored = await this.#write(key, next, claim.modRevision, limits)
         if (holding.duty.signal.aborted) return
-        if (stored === undefined) lose('another server has it')
+        if (stored === undefined) lose('another server acquired it')
         else {
           holding.claim = stored
           confirm(startedMs)
         }
       } catch {
-        // Tried again until the time is over.
+        // Retried until the TTL expires.
       } finally {
         renewing = false
       }
@@ -263,10 +267,10 @@ export class EtcdLeases {
     await this.#free(holding).catch((error: unknown) => messageOf(error))
   }
 
-  /** Removes the key, if it is still this holding's. */
+  /** Deletes the key if it still holds this acquisition's claim. */
   async #free({ key, claim: { token } }: Holding): Promise<void> {
     const limits = { timeoutMs: RELEASE_MS }
-    // Twice, because a renewal may be on its way.
+    // Two attempts, because a renewal may be in flight.
     for (let attempt = 0; attempt < 2; attempt++) {
       const claim = await this.#read(key, limits)
       if (claim?.token !== token) return
@@ -285,14 +289,14 @@ export class EtcdLeases {
   }
 }
 
-/** Errors of an etcd that may be able to write again. */
+/** Transient etcd errors, after which acquisition is retried. */
 const WAITED_FOR = ['STORE_UNREACHABLE', 'STORE_FULL', 'STORE_OTHER_ETCD'] as const
 
 function released(name: string): DOMException {
   return new DOMException(`Lease "${name}" was released`, 'AbortError')
 }
 
-/** Reads the claim in a key. One that cannot be read has a time to live of 0, because there is nobody to wait for. */
+/** Parses the claim in a key. An invalid claim gets a TTL of 0, because it has no holder to wait for. */
 function claimIn(kv: EtcdKeyValue | undefined): Stored | undefined {
   if (kv === undefined) return undefined
   const { modRevision } = kv

@@ -1,17 +1,20 @@
 /**
- * What a member of etcd beside a server is started with. Pure.
+ * Builds the command line of a server's managed etcd member. Pure.
  */
 import { formatHostPort } from '#base'
 import type { EtcdBinary } from './member-binary.ts'
 
-/** The most data that a member may keep: 8 GiB, the highest quota that etcd recommends. */
+/** The member's backend quota: 8 GiB, the highest that etcd recommends. */
 export const MEMBER_QUOTA_BYTES = 8_589_934_592
-/** Added to the quota of a member that begins above it: etcd must take writes for anything to be deleted. */
+/**
+ * Extra quota for a member whose database already exceeds the limit, because etcd must accept writes before anything
+ * can be deleted.
+ */
 const ROOM_TO_DELETE_BYTES = 536_870_912
-/** How long etcd keeps history for servers that follow from behind; one that is farther behind loads anew. */
+/** How long etcd retains history for lagging servers. A server that is further behind reloads. */
 const HISTORY = '10m'
 
-/** Files of mutual TLS, the same for clients and for the other members. */
+/** The mTLS files, used for both client and peer connections. */
 export interface EtcdTlsFiles {
   readonly ca: string
   readonly cert: string
@@ -24,7 +27,7 @@ export interface EtcdMemberOptions {
   readonly binary: string
   readonly name: string
   readonly dataDir: string
-  /** The size of its file at the start. */
+  /** The size of the database file at startup. */
   readonly fileBytes?: number
   /** The IP address to listen on. */
   readonly bindAddress: string
@@ -33,20 +36,20 @@ export interface EtcdMemberOptions {
   readonly clientUrl: string
   readonly peerUrl: string
   readonly tls: EtcdTlsFiles | undefined
-  /** Every member, this one included, when it is made or added. */
+  /** All members, including this one, at the time it is bootstrapped or added. */
   readonly cluster: readonly { readonly name: string; readonly peerUrl: string }[]
-  /** Whether this cluster is bootstrapped now; otherwise the member joins one that runs. */
+  /** Whether to bootstrap a new cluster instead of joining an existing one. */
   readonly isNew: boolean
-  /** The cluster's token, which is the same for all servers that bootstrap this cluster and for no others. */
+  /** The initial cluster token, shared only by the servers that bootstrap this cluster. */
   readonly token: string
 }
 
-/** The argument that tells this member from every other on the machine. */
+/** The argument that identifies this member's process on the host. */
 export function dataDirArgument(dataDir: string): string {
   return `--data-dir=${dataDir}`
 }
 
-/** Returns the command line of a member; `help` says which options this version of etcd has. */
+/** Returns a member's command-line arguments. `help` is used to detect which flags this etcd version supports. */
 export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary): string[] {
   const { name, dataDir, bindAddress, clientPort, peerPort, clientUrl, peerUrl, tls, cluster, isNew, token } = options
   const { fileBytes = 0 } = options
@@ -63,17 +66,19 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': HISTORY,
     'quota-backend-bytes': String(Math.max(MEMBER_QUOTA_BYTES, fileBytes + ROOM_TO_DELETE_BYTES)),
-    // Half of etcd's default: a server and its member that die together are replaced within five seconds.
+    // Half of etcd's default, so that a server and its member that fail together are replaced within five seconds.
     'heartbeat-interval': '100',
     'election-timeout': '500',
-    // A write is durable by etcd's log. Its file is brought up to date every second, not ten times in one, and sooner under load.
+    // The WAL makes writes durable. The backend file is flushed once a second instead of every 100 ms, and sooner under
+    // load.
     'backend-batch-interval': '1s',
     'backend-batch-limit': '1000',
-    // Until its next snapshot a member keeps each batch of writes in memory, and 5,000 more; etcd 3.5 would wait for 100,000.
+    // A member holds every write batch since its last snapshot in memory, plus 5,000 more. etcd 3.5 defaults to
+    // 100,000.
     'snapshot-count': '2000',
     logger: 'zap',
     'log-level': 'info',
-    // The JSON gateway would need a certificate to connect to etcd itself, and nobody uses it.
+    // The JSON gateway is unused, and would need its own certificate to connect to etcd.
     'enable-grpc-gateway': 'false',
   }
   if (tls) {
@@ -85,7 +90,7 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     }
     given['client-cert-allowed-hostname'] = tls.allowedName
     given['peer-cert-allowed-hostname'] = tls.allowedName
-    // Certificates are made for servers, not for the address that one happens to connect from.
+    // Certificates identify servers, not the source address of a connection.
     for (const flag of ['experimental-peer-skip-client-san-verification', 'peer-skip-client-san-verification']) {
       if (help.includes(`--${flag} `)) given[flag] = 'true'
     }

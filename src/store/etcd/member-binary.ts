@@ -1,33 +1,33 @@
 /**
- * The program `etcd` that a server runs beside itself: whether it is one, and what it can do.
+ * Inspects the binary of the managed etcd: verifies that it is etcd, and detects its version and flags.
  */
 import { execFile } from 'node:child_process'
 import { codeOf, environment, messageOf } from '#base'
 import { storeError } from '../errors.ts'
 
-/** The oldest etcd whose interface Hanse knows. */
+/** The oldest supported etcd version. */
 const MIN_VERSION = [3, 4] as const
-/** How long it may take to say its version. */
+/** Timeout for running `--version` or `--help`. */
 const ANSWER_MS = 10_000
 
-/** What a binary of etcd can do. */
+/** The version and capabilities of an etcd binary. */
 export interface EtcdBinary {
   readonly version: string
-  /** All that its help says. */
+  /** The full output of `--help`. */
   readonly help: string
 }
 
 /**
- * Runs the binary to find out its version and its options.
+ * Runs the binary to detect its version and flags.
  *
- * @throws ETCD_NOT_FOUND, ETCD_TOO_OLD; the reason of the signal
+ * @throws ETCD_NOT_FOUND, ETCD_TOO_OLD; the signal's abort reason
  */
 export async function inspectEtcd(
   binary: string,
   { signal, answerMs = ANSWER_MS }: { signal?: AbortSignal; answerMs?: number } = {},
 ): Promise<EtcdBinary> {
   const version = /etcd Version:\s*(\d+)\.(\d+)\.(\d+)/.exec(await run(binary, '--version', answerMs, signal))
-  if (version === null) throw storeError('ETCD_NOT_FOUND', { binary, reason: 'its --version is not that of etcd' })
+  if (version === null) throw storeError('ETCD_NOT_FOUND', { binary, reason: "its --version output is not etcd's" })
   const numbers = version.slice(1)
   const [major = 0, minor = 0] = numbers.map(Number)
   const [minMajor, minMinor] = MIN_VERSION
@@ -50,22 +50,23 @@ function run(binary: string, argument: string, timeout: number, signal: AbortSig
 }
 
 function reasonOf(error: Error & { killed?: boolean | undefined }, argument: string, timeout: number): string {
-  if (codeOf(error) === 'ENOENT') return 'there is no such program'
-  if (codeOf(error) === 'EACCES') return 'it may not be executed'
-  if (error.killed) return `it did not answer ${argument} within ${timeout / 1000} s`
-  return `it does not answer ${argument}: ${messageOf(error).split('\n')[0]}`
+  if (codeOf(error) === 'ENOENT') return 'executable not found'
+  if (codeOf(error) === 'EACCES') return 'it is not executable'
+  if (error.killed) return `it did not respond to ${argument} within ${timeout / 1000} s`
+  return `running it with ${argument} failed: ${messageOf(error).split('\n')[0]}`
 }
 
 /**
- * A member of etcd has little to do, as servers read from memory and batch their writes. One core is enough for all that they
- * write, and costs a member at rest a fifth less than several that wake each other. It collects garbage early: against
- * a GOGC of 50 that saves 3 MiB, and takes an eighth more CPU while it writes all that it can.
+ * An etcd member has little work, because servers read from memory and batch their writes. One core handles the full
+ * write load, and an idle member uses a fifth less CPU than with several threads waking each other. Compared with a
+ * GOGC of 50, a GOGC of 25 saves 3 MiB and costs an eighth more CPU at full write load.
  */
 const RUNTIME = { GOMAXPROCS: '1', GOGC: '25' }
 
 /**
- * The environment of a member. Its arguments say all: etcd's variables would override them (a Kubernetes service called "etcd" is
- * enough to set some), and Consul's hold tokens. What is set for Go's runtime counts.
+ * Returns a member's environment. ETCD_ variables are removed because they would override the arguments (a Kubernetes
+ * Service named "etcd" is enough to set some), and CONSUL_ variables because they hold tokens. Existing Go runtime
+ * variables take precedence over the defaults.
  */
 export function memberEnvironment(env: NodeJS.ProcessEnv = environment()): NodeJS.ProcessEnv {
   const kept = Object.entries(env).filter(([name]) => !/^(?:ETCD|CONSUL)_/.test(name))

@@ -1,23 +1,23 @@
 /**
- * What a member of etcd writes: into a file beside its data, from which the server reads it.
+ * Tails the managed etcd member's output, which goes to a file next to its data.
  *
- * Not through a pipe: a Go program dies when it writes to one without a reader, and a member must outlive a killed server. The
- * file is emptied when it has been read and is large, and at each start.
+ * A pipe would not work: a Go program dies when it writes to a pipe without a reader, and the member must outlive a
+ * killed server. The file is truncated at each start, and whenever it is large and fully read.
  */
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from 'node:fs'
 import type { Clock, Timer } from '#base'
 
-/** Between two looks while the member writes; each look that finds nothing doubles it, up to the longest. */
+/** Poll interval while the member is writing. Each empty poll doubles it, up to the maximum. */
 const LOOK_MS = 100
 const MAX_LOOK_MS = 3_200
 const CHUNK_BYTES = 64 * 1024
-/** A line longer than this is cut. */
+/** Longer lines are truncated. */
 const MAX_LINE_CHARACTERS = 64 * 1024
-/** From here on the file is emptied. */
+/** The file is truncated once it exceeds this size. */
 const MAX_FILE_BYTES = 4 * 1024 * 1024
 
 export class MemberOutput {
-  /** The file descriptor that the member writes to; writes go to the end of the file. */
+  /** The file descriptor that the member writes to, in append mode. */
   readonly descriptor: number
   readonly #reading: number
   readonly #onLine: (line: string) => void
@@ -40,13 +40,13 @@ export class MemberOutput {
     this.#timer?.cancel()
     if (this.#closed) return
     this.#timer = this.#clock.after(delayMs, () => {
-      // First, so that a look that fails is not the last one.
+      // Schedule the next poll first, so that polling continues if this one throws.
       this.#lookAfter(Math.min(2 * delayMs, MAX_LOOK_MS))
       if (this.read()) this.#lookAfter(LOOK_MS)
     })
   }
 
-  /** Hands on all lines that are complete by now. @returns whether anything was written since */
+  /** Emits all complete lines. @returns whether there was new output */
   read(): boolean {
     if (this.#closed) return false
     const before = this.#position
@@ -67,7 +67,7 @@ export class MemberOutput {
     return hasNews
   }
 
-  /** Hands on what is left, and closes the file. */
+  /** Emits the remaining output and closes the file. */
   close(): void {
     this.read()
     if (this.#rest !== '') this.#onLine(this.#rest)
@@ -79,12 +79,12 @@ export class MemberOutput {
   }
 }
 
-/** The level at which a line of etcd's is logged here. */
+/** The level at which an etcd log line is logged by the server. */
 export type EtcdLogLevel = 'debug' | 'info' | 'warn' | 'error'
 const LEVELS: Readonly<Record<string, EtcdLogLevel>> = { warn: 'warn', error: 'error', fatal: 'error', panic: 'error' }
 const MAX_TEXT_CHARACTERS = 500
 
-/** etcd's log lines are JSON; others are kept as they are. Its info lines go to our debug level. */
+/** Parses one of etcd's JSON log lines; other lines are passed through. etcd's info level maps to debug. */
 export function parseLogLine(line: string): { readonly level: EtcdLogLevel; readonly text: string } {
   try {
     const { level, msg, error } = Object(JSON.parse(line))

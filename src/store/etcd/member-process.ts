@@ -1,8 +1,8 @@
 /**
- * One member of etcd as a process beside this server: started with what it must know, started again when it dies.
+ * Supervises the managed etcd member: runs it as a child process of this server and restarts it when it exits.
  *
- * It outlives a server that is killed, so the others keep their quorum; the next start of the server ends it first and
- * starts its own. etcd guards its data directory with a lock of its own as well.
+ * The member outlives a killed server, so that the other members keep their quorum. On its next start, the server stops
+ * the orphaned member and starts a new one. etcd also locks its own data directory.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -15,39 +15,42 @@ import { MemberOutput, parseLogLine } from './member-output.ts'
 import { endOrphanedMember, forgetPid, notePid } from './orphaned-member.ts'
 import { withTimerSlack } from './timer-slack.ts'
 
-/** The wait between the end of a member and its next start; without it this server may have no store. */
+/** Backoff between a member's exit and its restart. Short, because this server may have no store in the meantime. */
 const RESTART: BackoffLimits = { minMs: 500, maxMs: 10_000 }
-/** A life as long as this makes the next restart quick again. */
+/** Uptime after which the restart backoff is reset. */
 const STEADY_MS = 30_000
-/** How long it may take to end by itself. */
+/** Grace period between SIGTERM and SIGKILL. */
 const STOP_MS = 10_000
-/** How long it may take to end after it was removed: some versions go on without doing anything. */
+/** Grace period for a member to exit after its removal from the cluster. Some versions keep running idle. */
 const REMOVED_MS = 2_000
-/** Lines of its output that an error repeats. */
+/** Number of output lines that an error includes. */
 const MAX_LAST_LINES = 5
-/** Deaths in a row after which one that never worked is given up. */
+/** Consecutive exits after which a member that never became ready is given up. */
 const MAX_FIRST_DEATHS = 5
-/** What etcd says when the other members have removed it. It counts only whole: other lines repeat what strangers have sent. */
+/**
+ * etcd's log message after this member was removed. Only an exact match counts, because other log lines can echo input
+ * from unauthenticated clients.
+ */
 const REMOVED = 'server error: the member has been permanently removed from the cluster'
 
-/** `signal` ends the start. */
+/** Dependencies of the supervisor. `signal` cancels the start. */
 export interface EtcdMemberDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
   readonly signal: AbortSignal
-  /** The other members have removed this one: it is over. */
+  /** Called when this member has exited after being removed from the cluster. */
   readonly onRemoved: () => void
 }
 
-/** Starts the member, starts it again whenever it dies, and stops it. */
+/** Starts the etcd member, restarts it whenever it exits, and stops it. */
 export class EtcdMemberProcess {
   readonly #options: EtcdMemberOptions
   readonly #dependencies: EtcdMemberDependencies
   readonly #arguments: readonly string[]
   #child: ChildProcess | undefined
   #startedMs = 0
-  /** Its failures are the deaths in a row. */
+  /** Its failure count is the number of consecutive exits. */
   readonly #restarts: Backoff
   #worked = false
   #restart: Timer | undefined
@@ -65,10 +68,10 @@ export class EtcdMemberProcess {
   }
 
   /**
-   * Ends what an earlier server left running, and starts.
+   * Stops any member orphaned by an earlier server process, then starts a new one.
    *
-   * @param check - runs in between; nothing is started where it throws
-   * @throws STORE_LOCKED; what `check` throws; the reason of the signal
+   * @param check - runs between the two steps; if it throws, nothing is started
+   * @throws STORE_LOCKED; any error from `check`; the signal's abort reason
    */
   async start(check = async (): Promise<void> => {}): Promise<void> {
     const { dataDir } = this.#options
@@ -77,17 +80,17 @@ export class EtcdMemberProcess {
     this.#launch()
   }
 
-  /** Its last lines of output, for errors. */
+  /** The member's last lines of output, for error messages. */
   get lastWords(): string {
     return this.#lastLines.join('; ')
   }
 
-  /** Notes that the member serves: from now on it is started again whenever it dies. */
+  /** Records that the member has become ready. From then on it is always restarted. */
   worked(): void {
     this.#worked = true
   }
 
-  /** @throws ETCD_ENDS where it has died again and again without ever having worked */
+  /** @throws ETCD_ENDS if the member has exited repeatedly without ever becoming ready */
   assertAlive(): void {
     const { failures: deaths } = this.#restarts
     if (this.#worked || deaths < MAX_FIRST_DEATHS) return
@@ -109,7 +112,7 @@ export class EtcdMemberProcess {
       spawn(binary, this.#arguments, {
         stdio: ['ignore', descriptor, descriptor],
         env: memberEnvironment(),
-        // Ctrl-C at a terminal reaches a whole group of processes; the member ends after its server.
+        // Ctrl-C in a terminal signals the whole process group, but the member must stop after its server.
         detached: true,
       }),
     )
@@ -129,19 +132,19 @@ export class EtcdMemberProcess {
     try {
       notePid(this.#pidFile, child.pid)
     } catch (error) {
-      // The next server could not find a member that is not noted.
+      // Without the PID file, the next server process could not find this member.
       child.kill('SIGKILL')
       throw error
     }
-    if (this.#restarts.failures > 0) log.info('etcd beside this server was started again', { pid: child.pid })
+    if (this.#restarts.failures > 0) log.info('restarted the managed etcd', { pid: child.pid })
   }
 
-  /** A start that fails, as on a full disk, counts as one more death. */
+  /** A failed start, for example on a full disk, counts as another exit. */
   #launchAgain(): void {
     try {
       this.#launch()
     } catch (error) {
-      this.#dependencies.log.error('etcd beside this server could not be started', { error: messageOf(error) })
+      this.#dependencies.log.error('failed to start the managed etcd', { error: messageOf(error) })
       if (this.#child === undefined) this.#ended(messageOf(error))
     }
   }
@@ -165,7 +168,7 @@ export class EtcdMemberProcess {
       return
     }
     if (clock.nowMs() - this.#startedMs > STEADY_MS) this.#restarts.reset()
-    log.error('etcd beside this server has ended, starting it again', {
+    log.error('the managed etcd exited, restarting it', {
       how,
       dataDir: this.#options.dataDir,
       last: this.lastWords,
@@ -173,7 +176,7 @@ export class EtcdMemberProcess {
     this.#restart = clock.after(this.#restarts.nextMs(), () => this.#launchAgain())
   }
 
-  /** Ends it; with `destroy` its data is removed as well: the other members have it. */
+  /** Stops the member. With `destroy`, also deletes its data, which the other members still have. */
   async stop({ destroy = false } = {}): Promise<void> {
     this.#stopping = true
     this.#restart?.cancel()

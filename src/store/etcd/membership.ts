@@ -1,8 +1,8 @@
 /**
- * Who is a member of etcd: asked, added and removed through any member that answers.
+ * Manages etcd cluster membership through any member that responds.
  *
- * A new member begins as a learner, which counts for no quorum, and is promoted once it has caught up; etcd has one
- * learner at a time. It refuses by itself a removal that would leave too few members that run.
+ * A new member joins as a learner, which does not count towards quorum, and is promoted once it has caught up. etcd
+ * allows one learner at a time, and itself rejects a removal that would leave too few running members.
  */
 import { messageOf } from '#base'
 import type { EtcdMember } from '#codec'
@@ -10,27 +10,27 @@ import { EtcdClient, type EtcdClientOptions } from './client.ts'
 import { memberAdd, memberList, memberPromote, memberRemove, memberUpdate, status } from './methods.ts'
 
 const CALL_MS = 10_000
-/** How long a member has to say that it runs. */
+/** Timeout for a member's status check. */
 const STATUS_MS = 2_000
 
-/** A member as etcd itself lists it. */
+/** An entry of etcd's member list. */
 export interface KnownMember {
-  /** Hexadecimal, as etcd's own tools write it. */
+  /** Hexadecimal, as etcd's own tools print it. */
   readonly id: string
-  /** Empty for one that was added and has not begun. */
+  /** Empty for a member that was added but has not started. */
   readonly name: string
   readonly peerUrl: string
   readonly clientUrl: string
   readonly learner: boolean
 }
 
-/** Limits of a call; `timeoutMs` is that of all attempts together. */
+/** Call options. `timeoutMs` covers all attempts. */
 export interface MembershipCall {
   readonly signal?: AbortSignal
   readonly timeoutMs?: number
 }
 
-/** Lists, adds, promotes, updates and removes the members of etcd. */
+/** Lists, adds, promotes, updates and removes etcd members. */
 export class EtcdMembership {
   readonly #options: EtcdClientOptions
   readonly #client: EtcdClient
@@ -44,13 +44,16 @@ export class EtcdMembership {
     this.#client.useEndpoints(endpoints)
   }
 
-  /** Returns the members that a quorum agrees on. @throws STORE_UNREACHABLE, STORE_REFUSED */
+  /** Returns the member list, read linearizably. @throws STORE_UNREACHABLE, STORE_REFUSED */
   async list(call: MembershipCall = {}): Promise<readonly KnownMember[]> {
     const { members } = await this.#client.call(memberList, { linearizable: true }, { timeoutMs: CALL_MS, ...call })
     return (members ?? []).map(known)
   }
 
-  /** Whether a member runs where it says that it is; another one may be there by now. @throws the reason of the signal */
+  /**
+   * Whether this member is running at its advertised URL, which another member may have taken over. @throws the
+   * signal's abort reason
+   */
   async isRunning({ id, clientUrl }: KnownMember, { signal }: MembershipCall = {}): Promise<boolean> {
     if (clientUrl === '') return false
     const client = new EtcdClient({ ...this.#options, endpoints: [clientUrl] })
@@ -65,13 +68,13 @@ export class EtcdMembership {
     }
   }
 
-  /** Adds a learner. This is not sent twice, because etcd would refuse the second one. @throws as list() */
+  /** Adds a learner. Not retried, because etcd would reject a duplicate. @throws the same errors as list() */
   async add(peerUrl: string, call: MembershipCall = {}): Promise<void> {
     const request = { peerUrls: [peerUrl], learner: true }
     await this.#client.call(memberAdd, request, { timeoutMs: CALL_MS, ...call, once: true })
   }
 
-  /** Lets a learner vote. @throws STORE_REFUSED while it has not caught up */
+  /** Promotes a learner to a voting member. @throws STORE_REFUSED until it has caught up */
   async promote(id: string, call: MembershipCall = {}): Promise<void> {
     try {
       await this.#client.call(memberPromote, { id: numberOf(id) }, { timeoutMs: CALL_MS, ...call })
@@ -80,12 +83,15 @@ export class EtcdMembership {
     }
   }
 
-  /** Tells etcd the new peer URL of a member. */
+  /** Updates a member's peer URL. */
   async update(id: string, peerUrl: string, call: MembershipCall = {}): Promise<void> {
     await this.#client.call(memberUpdate, { id: numberOf(id), peerUrls: [peerUrl] }, { timeoutMs: CALL_MS, ...call })
   }
 
-  /** Harmless for one that is no member. @throws STORE_REFUSED where too few would be left */
+  /**
+   * Removes a member, and does nothing if it is not in the cluster. @throws STORE_REFUSED if too few members would
+   * remain
+   */
   async remove(id: string, call: MembershipCall = {}): Promise<void> {
     try {
       await this.#client.call(memberRemove, { id: numberOf(id) }, { timeoutMs: CALL_MS, ...call })

@@ -1,4 +1,6 @@
-/** The methods of etcd's API that Hanse calls: where they are, what they take and answer. */
+/**
+ * The etcd API methods that Hanse calls, with their paths and their request and response types.
+ */
 import {
   EtcdAlarmRequest,
   EtcdAlarms,
@@ -28,17 +30,20 @@ import {
   type ProtobufMessage,
 } from '#codec'
 
-/** The header of etcd's replies, which names the cluster, the member and its revision. */
+/** The header of an etcd response: cluster ID, member ID and revision. */
 export type EtcdHeader = MessageOf<typeof EtcdHeaderMessage>
 
-/** A method of etcd's API: its path, and how its request and reply are encoded. */
+/** An etcd API method: its path, and the codecs of its request and response. */
 export interface EtcdMethod<Q, R> {
   readonly path: string
   readonly request: ProtobufMessage<Q>
   readonly reply: ProtobufMessage<R>
-  /** The header of a reply that shows the newest state of etcd: which etcd it is, and no older revision than any before. */
+  /**
+   * Extracts the header of a linearizable response, which must have the known cluster ID and a revision no older than
+   * any seen before.
+   */
   readonly newest?: (reply: R) => EtcdHeader | null
-  /** The leader of etcd's members is asked first, where it is known: others would only hand it on to that one. */
+  /** Send the request to the etcd leader if it is known, because other members would only forward it there. */
   readonly byLeader?: boolean
 }
 

@@ -1,5 +1,5 @@
 /**
- * Short ways to write what etcd is asked: comparisons and operations, and to read what it answered. Pure.
+ * Builders for etcd comparisons and operations, and accessors for transaction responses. Pure.
  */
 import {
   ETCD_COMPARE,
@@ -32,7 +32,7 @@ export const expectRevision = (key: string, modRevision: number): EtcdCompare =>
   value: null,
   rangeEnd: '',
 })
-/** Expects that no key with a prefix that ends in a slash was written after a revision. */
+/** Requires that no key under a prefix was written after a revision. The prefix must end in a slash. */
 export const expectNoneAfter = (prefix: string, revision: number): EtcdCompare => ({
   ...expectRevision(prefix, revision + 1),
   result: ETCD_COMPARE_LESS,
@@ -48,40 +48,40 @@ export const expectValue = (key: string, value: Buffer): EtcdCompare => ({
   value,
   rangeEnd: '',
 })
-/** Writes a key, which goes away with `lease` where one is given. */
+/** Writes a key, optionally attached to an etcd `lease`. */
 export const putOf = (key: string, value: Uint8Array, lease = 0n): EtcdOperation => ({
   range: null,
   put: { key, value: asBuffer(value), lease },
   delete: null,
   group: null,
 })
-/** Deletes a key, or all keys from `key` up to `rangeEnd`, which is not included. */
+/** Deletes a key, or the keys from `key` up to but excluding `rangeEnd`. */
 export const deleteOf = (key: string, rangeEnd = ''): EtcdOperation => ({
   range: null,
   put: null,
   delete: { key, rangeEnd },
   group: null,
 })
-/** What a transaction of the engine writes: `null` deletes. */
+/** Converts an engine write to a put, or to a delete if the value is `null`. */
 export const writeOf = (key: string, value: Uint8Array | null): EtcdOperation =>
   value === null ? deleteOf(key) : putOf(key, value)
-/** The request that reads one key, or several where the options have a `rangeEnd`. */
+/** A range request for one key, or for several if the options have a `rangeEnd`. */
 export const rangeOf = (key: string, options: Partial<typeof NO_RANGE> = {}) => ({ ...NO_RANGE, ...options, key })
-/** Reads inside a transaction what `rangeOf()` reads by itself. */
+/** The same read as `rangeOf()`, as a transaction operation. */
 export const readOf = (key: string, options: Partial<typeof NO_RANGE> = {}): EtcdOperation => ({
   range: rangeOf(key, options),
   put: null,
   delete: null,
   group: null,
 })
-/** The limit of operations (`--max-txn-ops`) counts for these anew, less how many groups there are. */
+/** A nested transaction. It has its own operation limit (`--max-txn-ops`), reduced by the number of groups. */
 export const groupOf = (success: readonly EtcdOperation[]): EtcdOperation => ({
   range: null,
   put: null,
   delete: null,
   group: { success },
 })
-/** The request that reads all keys with a prefix that ends in a slash. */
+/** A range request for all keys under a prefix that ends in a slash. */
 export const allBelow = (prefix: string, options: Partial<typeof NO_RANGE> = {}) =>
   rangeOf(prefix, { ...options, rangeEnd: endOf(prefix) })
 
@@ -89,13 +89,13 @@ function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** What one operation of a transaction was answered. */
+/** Decodes the response to one operation of a transaction. */
 export function answerTo(reply: EtcdTxnReply, position: number) {
   const bytes = reply.replies?.[position]
   return bytes && EtcdOperationReply.decode(bytes)
 }
 
-/** The key that one read of a transaction found. */
+/** Returns the key found by one read operation of a transaction. */
 export function foundBy(reply: EtcdTxnReply, position: number): EtcdKeyValue | undefined {
   return answerTo(reply, position)?.range?.kvs?.[0]
 }

@@ -1,8 +1,8 @@
 /**
- * Finds the member of etcd that a killed server has left running, by the process id that is kept beside its data.
+ * Finds and stops an etcd member left running by a killed server, using the PID file next to its data.
  *
- * A process is such a member only if it was started for this data directory, because ids are used again. One whose server still
- * runs is left alone: then two servers have one data directory.
+ * PIDs are reused, so a process counts as the member only if it was started with this data directory. If the member's
+ * server is still running, two servers share one data directory, and the member is left alone.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,32 +10,32 @@ import { pid as ownPid } from 'node:process'
 import { type Clock, type Logger, sleep } from '#base'
 import { storeError } from '../errors.ts'
 
-/** How long it may take to end by itself. */
+/** Grace period between SIGTERM and SIGKILL. */
 const STOP_MS = 10_000
 const LOOK_MS = 100
 
-/** `signal` ends the wait for its end. */
+/** Dependencies for stopping an orphan. `signal` cancels the wait for its exit. */
 export interface OrphanedMemberDependencies {
   readonly clock: Clock
   readonly log: Logger
   readonly signal: AbortSignal
 }
 
-/** Writes the process ids of the member and of this server to `file`. */
+/** Writes the PIDs of the member and of this server to `file`. */
 export function notePid(file: string, pid: number): void {
   writeFileSync(file, `${pid} ${ownPid}\n`, { mode: 0o600 })
 }
 
-/** Removes the file of process ids, once the member has ended. */
+/** Deletes the PID file after the member has exited. */
 export function forgetPid(file: string): void {
   rmSync(file, { force: true })
 }
 
 /**
- * Ends what an earlier server left running.
+ * Stops a member that an earlier server process left running.
  *
- * @param argument - what only a member of this data directory was started with
- * @throws STORE_LOCKED where its server runs; the reason of the signal
+ * @param argument - a command-line argument unique to members of this data directory
+ * @throws STORE_LOCKED if the member's server is still running; the signal's abort reason
  */
 export async function endOrphanedMember(
   file: string,
@@ -52,7 +52,7 @@ export async function endOrphanedMember(
   if (process.parent === server && server > 1 && server !== ownPid) {
     throw storeError('STORE_LOCKED', { path: file, reason: `process ${server}` })
   }
-  log.info('etcd of an earlier start is still running, ending it', { pid })
+  log.info('stopping an etcd process left running by a previous server process', { pid })
   kill(pid, 'SIGTERM')
   for (let waitedMs = 0; found(); waitedMs += LOOK_MS) {
     if (waitedMs === STOP_MS) kill(pid, 'SIGKILL')
@@ -60,7 +60,7 @@ export async function endOrphanedMember(
   }
 }
 
-/** Empty where there is no such file, or none that we wrote. */
+/** Returns an empty list if the file is missing or malformed. */
 function pidsIn(file: string): readonly number[] {
   const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
   return /^\d{1,10} \d{1,10}\n$/.test(text) ? text.trim().split(' ').map(Number) : []
@@ -77,7 +77,7 @@ function processOf(pid: number): RunningProcess | undefined {
     const parent = /^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]
     return { args: readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'), parent: Number(parent) }
   } catch {
-    // It has ended.
+    // The process has exited.
     return undefined
   }
 }
@@ -91,6 +91,6 @@ function kill(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }

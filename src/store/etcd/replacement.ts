@@ -1,11 +1,11 @@
 /**
- * Replaces everything in etcd: the records are written into a generation that nobody reads yet, and one transaction then makes it
- * the datacenter's. That transaction also deletes the fencing tokens of the old generation, so that no server can write there any
- * more and all of them notice.
+ * Replaces all data in etcd, for a restore. The records are written to a draft generation that nothing reads, and one
+ * transaction then makes it current. That transaction also deletes the old generation's fencing tokens, so that no
+ * server can write to it and every server notices.
  *
- * While it is written, a generation is named by a key under a lease. One without such a key was left by a crash, and `sweep()`
- * removes it. Every write into it expects the key unchanged: a call that etcd carries out late, after it was repeated, could
- * otherwise write into a generation that is in use by then.
+ * A draft is marked by a key under an etcd lease while it is written. A draft without a marker was left by a crash, and
+ * `sweep()` deletes it. Every write to a draft requires the marker to be unchanged; otherwise a retried call that etcd
+ * applies late could write to a generation that is live by then.
  */
 import { type Clock, sleep } from '#base'
 import type { EtcdOperation } from '#codec'
@@ -20,13 +20,13 @@ import { allBelow, deleteOf, expectRevision, expectValue, foundBy, putOf, readOf
 import { MAX_OPERATIONS } from './write-batch.ts'
 
 const CALL_MS = 10_000
-/** How long a generation that is being written outlives its writer. */
+/** How long a draft outlives its writer. */
 const WRITING_TTL_S = 60
 const RENEW_MS = 15_000
-/** How long a member may take to answer a renewal, and the time until another member is asked. */
+/** Timeout for a lease renewal, and the delay before retrying on another member. */
 const RENEWAL_MS = 5_000
 const RENEW_AGAIN_MS = 500
-/** Times that another restore may be quicker. */
+/** Maximum publish attempts when concurrent restores win the race. */
 const MAX_FLIPS = 8
 
 export interface ReplacementOptions {
@@ -35,15 +35,17 @@ export interface ReplacementOptions {
   readonly clock: Clock
 }
 
-/** A generation that is written and not yet read. */
+/** A generation that has been written but not yet published. */
 export interface Draft {
   readonly number: number
-  /** Mod revision of the key that names it. */
+  /** The mod revision of the draft's marker key. */
   readonly named: number
   readonly lease: bigint
 }
 
-/** Writes the records into a generation of their own. @throws as Engine.replaceAll() says; nothing is left then */
+/**
+ * Writes the records to a new draft generation. @throws the errors of Engine.replaceAll(), after discarding the draft
+ */
 export async function writeDraft(
   options: ReplacementOptions,
   records: AsyncIterable<readonly Content[]>,
@@ -92,7 +94,7 @@ export async function writeDraft(
 async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
   const limits = { timeoutMs: CALL_MS }
   const { id: lease } = await client.call(leaseGrant, { ttlSeconds: WRITING_TTL_S }, limits)
-  // A revision is unique, so it serves as the number.
+  // A revision is unique, so it serves as the generation number.
   const { header } = await client.call(
     txn,
     { compare: [], success: [putOf(keyspace.drafts, Buffer.of())], failure: [] },
@@ -105,7 +107,7 @@ async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
     { compare: [expectRevision(name, 0)], success: [putOf(name, Buffer.of(), lease)], failure: [readOf(name)] },
     limits,
   )
-  // Where it is there already, an earlier sending of this very request has put it there.
+  // If the marker already exists, an earlier attempt of this same request created it.
   const named = (reply.succeeded ? reply.header?.revision : foundBy(reply, 0)?.modRevision) ?? 0
   return { number, named, lease }
 }
@@ -114,16 +116,16 @@ function sweptAway({ place }: EtcdClient): Error {
   return storeError('STORE_FAILED', { path: place, reason: 'writing the new records took too long' })
 }
 
-/** Keeps the lease alive until it is done: at another member where one does not answer. */
+/** Renews the draft's lease until `done`, failing over to another member if one does not respond. */
 async function keepNamed(client: EtcdClient, clock: Clock, lease: bigint, done: AbortSignal): Promise<void> {
   try {
     for (;;) await sleep(clock, (await renew(client, clock, lease, done)) ? RENEW_MS : RENEW_AGAIN_MS, done)
   } catch {
-    // It is done, or the client is closed.
+    // The draft is complete, or the client is closed.
   }
 }
 
-/** @returns whether a member answered */
+/** @returns whether a member responded */
 async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: AbortSignal): Promise<boolean> {
   const { stream, avoid } = client.stream(leaseKeepAlive)
   const { promise, resolve } = Promise.withResolvers<boolean>()
@@ -143,10 +145,10 @@ async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: Abor
 }
 
 /**
- * Makes the draft the datacenter's generation.
+ * Makes the draft the datacenter's current generation.
  *
- * @returns the revision that did it
- * @throws STORE_FAILED where the draft was swept away meanwhile; STORE_UNREACHABLE: then it may have happened
+ * @returns the revision of the switch
+ * @throws STORE_FAILED if the draft has been swept; STORE_UNREACHABLE, in which case the outcome is unknown
  */
 export async function publish(
   { client, keyspace }: ReplacementOptions,
@@ -181,16 +183,16 @@ export async function publish(
     if (now?.value?.equals(number)) return now.modRevision
     if (named?.modRevision !== draft.named) throw sweptAway(client)
   }
-  throw storeError('STORE_FAILED', { path: client.place, reason: 'other restores keep being quicker' })
+  throw storeError('STORE_FAILED', { path: client.place, reason: 'concurrent restores kept replacing the data first' })
 }
 
-/** Removes what was written, unless it was published; from then on it cannot be. */
+/** Deletes the draft unless it was published. It cannot be published afterwards. */
 export async function discard(options: ReplacementOptions, draft: Draft): Promise<void> {
   await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_MS }).catch(() => {})
   await sweep(options)
 }
 
-/** Removes generations that are neither read nor being written. What is not ours is stepped over. */
+/** Deletes generations that are neither current nor being written. Foreign keys are skipped. */
 export async function sweep({ client, keyspace }: ReplacementOptions): Promise<void> {
   const limits = { timeoutMs: CALL_MS }
   let after = keyspace.generations
@@ -199,7 +201,7 @@ export async function sweep({ client, keyspace }: ReplacementOptions): Promise<v
     const question = { ...allBelow(keyspace.generations), key: after, limit: 1, keysOnly: true }
     const { kvs } = await client.call(range, question, limits)
     const part = keyspace.partIn(kvs?.[0]?.key ?? '')
-    // A key that is not valid text cannot be skipped: it is found again.
+    // A key that is not valid UTF-8 cannot be skipped and would be found again.
     if (part === undefined || part === last) return
     last = part
     const prefix = `${keyspace.generations}${part}/`

@@ -1,16 +1,19 @@
 /**
- * Starts a program whose timers may be a millisecond late, which Linux calls timer slack.
+ * Starts a process with one millisecond of Linux timer slack, which lets the kernel coalesce its timers.
  *
- * Whenever a Go program has woken up, a thread of its runtime looks at it every 20 µs until it rests again. For a member of etcd that
- * has nothing to do but heartbeats, these looks are half of all its wake-ups. No timer of etcd's needs to be more exact.
+ * Whenever a Go program wakes up, a runtime thread polls it every 20 µs until it is idle again. For an etcd member that
+ * only sends heartbeats, these polls are half of all wake-ups. No etcd timer needs more precision.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 
-/** Of the main thread; a process that it starts inherits the value. */
+/** The main thread's timer slack, which child processes inherit. */
 const OWN_SLACK = '/proc/self/timerslack_ns'
 export const TIMER_SLACK_NS = 1_000_000
 
-/** Runs `start`, which starts a process before it returns. Where the system has no slack, or keeps it from us, all is as usual. */
+/**
+ * Runs `start`, which must spawn the process synchronously. If timer slack is unavailable or not writable, the process
+ * starts with the default.
+ */
 export function withTimerSlack<T>(start: () => T): T {
   const before = exchanged(String(TIMER_SLACK_NS))
   try {
@@ -20,7 +23,7 @@ export function withTimerSlack<T>(start: () => T): T {
   }
 }
 
-/** @returns the slack that was set until now; undefined where it cannot be changed */
+/** @returns the previous slack, or undefined if it cannot be changed */
 function exchanged(slackNs: string): string | undefined {
   try {
     const before = readFileSync(OWN_SLACK, 'latin1')

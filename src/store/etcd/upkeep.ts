@@ -1,13 +1,13 @@
 /**
- * Keeps room in the members of etcd that servers run, because nobody else looks after these.
+ * Maintenance of the managed etcd members, which have no operator: compaction, defragmentation and NOSPACE alarms.
  *
- * The file of a member keeps its size when its history goes, and that size counts against its quota. At the quota etcd
- * refuses every write, deletions included, until the alarm is disarmed. So space that is free within a file is given
- * back long before (the member is defragmented), one member after the other: a member answers nothing meanwhile. The one
- * that leads comes last, and hands its lead over first.
+ * A member's database file does not shrink after a compaction, and its size counts against the quota. At the quota,
+ * etcd rejects every write, including deletes, until the alarm is disarmed. Members are therefore defragmented well
+ * before that, one at a time, because a member serves no requests meanwhile. The leader goes last and transfers
+ * leadership first.
  *
- * One server does it for all. Which one is told from outside and not by a duty of the store: an etcd that is full
- * cannot say who has a duty.
+ * One server maintains all members. The caller selects that server without a store lease, because a full etcd cannot
+ * grant leases.
  */
 import { type Logger, messageOf, sleep, type Timer } from '#base'
 import { ETCD_ALARM_ACTION, ETCD_NO_SPACE, type EtcdStatus } from '#codec'
@@ -17,29 +17,32 @@ import { alarm, compact, defragment, type EtcdMethod, leaseGrant, moveLeader, st
 
 const LOOK_MS = 30_000
 const CALL_MS = 5_000
-/** How long it may take to write a file of 8 GiB anew, on a slow disk. */
+/** Time allowed for rewriting an 8 GiB file on a slow disk. */
 const DEFRAGMENT_MS = 600_000
-/** Shares of the quota. From this size of a file on, history is kept for about three minutes instead of ten. */
+/** Fraction of the quota above which history is retained for about three minutes instead of ten. */
 const SHORT_HISTORY = 0.6
-/** From so much free space in a file on, it is given back. */
+/** A member is defragmented when its free space exceeds this fraction of the quota. */
 const WORTH_IT = 0.25
-/** The same for a member that is full, as a share of its file. */
+/** The same threshold for a full member, as a fraction of its file size. */
 const WORTH_IT_WHEN_FULL = 0.02
-/** From so much data on, the log warns: once for each, until there is clearly less. */
+/** Fractions of the quota that each log one warning, until usage drops well below them. */
 const WARNINGS = [0.5, 0.7, 0.9]
 const CALM = 0.4
-/** How many looks a short history covers: a server that loads gigabytes reads them as of the revision at which it began. */
+/**
+ * Number of checks that the shortened history spans. A server that loads gigabytes reads them all at its starting
+ * revision.
+ */
 const HISTORY_LOOKS = 6
-/** How long a start waits for others to make room. */
+/** How long startup waits for another server to free space. */
 const START_MS = 60_000
 const START_LOOK_MS = 500
 const REFRESH_LEASE_SECONDS = 2
 const MIB = 1024 * 1024
 
 export interface EtcdUpkeepOptions extends Omit<EtcdClientOptions, 'endpoints'> {
-  /** The client URLs of all members, our own first. */
+  /** The client URLs of all members, with the local member first. */
   readonly endpoints: () => readonly string[]
-  /** Whether this server is the one that looks after them now. */
+  /** Whether this server is currently responsible for maintenance. */
   readonly isOurs: () => boolean
   readonly log: Logger
   readonly quotaBytes?: number
@@ -54,12 +57,12 @@ interface Member {
   readonly freeBytes: number
 }
 
-/** Looks after the members of etcd until it is stopped. */
+/** Maintains the etcd members until it is stopped. */
 export class EtcdUpkeep {
   readonly #options: EtcdUpkeepOptions
   readonly #quotaBytes: number
   readonly #stopping = new AbortController()
-  /** Revisions of the last looks, the oldest first. */
+  /** The revisions at the most recent checks, oldest first. */
   #revisions: number[] = []
   #warnings = 0
   #looking = false
@@ -70,7 +73,7 @@ export class EtcdUpkeep {
     this.#quotaBytes = options.quotaBytes ?? MEMBER_QUOTA_BYTES
   }
 
-  /** Resolves when etcd takes writes, or has not for a minute: a server cannot open its store before. */
+  /** Resolves when etcd accepts writes, or after one minute. A server cannot open its store until then. */
   async start(): Promise<void> {
     const { clock, lookMs = LOOK_MS } = this.#options
     const { signal } = this.#stopping
@@ -92,12 +95,12 @@ export class EtcdUpkeep {
     this.#looking = true
     try {
       const full = await this.#fullMembers()
-      // A start waits for this, so only for what it cannot do without.
+      // Startup waits for this check, so it only frees space if etcd is full.
       if (this.#options.isOurs() && (full.length > 0 || this.#timer !== undefined)) await this.#keepRoom(full)
       return full.length > 0
     } catch (error) {
       if (!this.#stopping.signal.aborted) {
-        this.#options.log.debug('it is not known how full etcd is', { error: messageOf(error) })
+        this.#options.log.debug('failed to check etcd space usage', { error: messageOf(error) })
       }
       return false
     } finally {
@@ -105,7 +108,10 @@ export class EtcdUpkeep {
     }
   }
 
-  /** Those that refuse writes. Asking for alarms is a write to etcd's log, so a member is first asked whether there are any. */
+  /**
+   * Returns the members with a NOSPACE alarm. Listing alarms writes to etcd's log, so a status request first checks
+   * whether there are any.
+   */
   async #fullMembers(): Promise<readonly bigint[]> {
     const endpoints = this.#options.endpoints()
     if (this.#timer !== undefined) {
@@ -128,17 +134,20 @@ export class EtcdUpkeep {
         alarm: ETCD_NO_SPACE,
       })
     }
-    if (isFull) log.warn('etcd was full and refused writes; its history was removed to make room', { revision })
+    if (isFull) log.warn('etcd was full and rejected writes; compacted its history to free space', { revision })
   }
 
-  /** One member after the other. Each may take minutes, so the members and their leader are asked for before every one. */
+  /**
+   * Defragments members one at a time. Each can take minutes, so the members and the leader are queried again before
+   * each one.
+   */
   async #giveBackSpace(isFull: boolean): Promise<void> {
     const least = (fileBytes: number) => (isFull ? fileBytes * WORTH_IT_WHEN_FULL : this.#quotaBytes * WORTH_IT)
     const done = new Set<bigint>()
     for (;;) {
       const members = await this.#members()
       this.#warn(Math.max(0, ...members.map(({ fileBytes, freeBytes }) => fileBytes - freeBytes)))
-      // While one is down, another that answers nothing would keep the rest from writing; a full one writes nothing anyway.
+      // With one member down, blocking another would lose quorum. A full etcd accepts no writes anyway.
       if (!isFull && members.length < this.#options.endpoints().length) return
       const next = members.find(({ id, fileBytes, freeBytes }) => !done.has(id) && freeBytes > least(fileBytes))
       if (next === undefined) return
@@ -147,7 +156,7 @@ export class EtcdUpkeep {
     }
   }
 
-  /** Removes history: all of it where etcd is full, else what is older than some looks where it grows large. */
+  /** Compacts history: all of it if etcd is full, or everything older than a few checks if the database is large. */
   async #shortenHistory(isFull: boolean): Promise<number> {
     const { header, dbBytes } = await this.#ask(this.#options.endpoints(), status, {})
     const revision = header?.revision ?? 0
@@ -158,7 +167,7 @@ export class EtcdUpkeep {
     try {
       await this.#ask(this.#options.endpoints(), compact, { revision: upTo, physical: true }, DEFRAGMENT_MS)
     } catch (error) {
-      // It was removed before.
+      // Already compacted.
       if (!isCompacted(error)) throw error
       return revision
     }
@@ -179,7 +188,7 @@ export class EtcdUpkeep {
     }
   }
 
-  /** Those that answer, the leader last. */
+  /** Returns the members that respond, with the leader last. */
   async #members(): Promise<readonly Member[]> {
     const asked = this.#options.endpoints().map(async (endpoint) => {
       const answer = await this.#ask([endpoint], status, {})
@@ -194,13 +203,10 @@ export class EtcdUpkeep {
     const { endpoint, id, leads, freeBytes } = member
     const next = members.find((other) => other.id !== id)
     if (leads && next !== undefined) await this.#ask([endpoint], moveLeader, { id: next.id })
-    this.#options.log.info(
-      'giving back the free space in the file of a member of etcd, which answers nothing meanwhile',
-      {
-        member: endpoint,
-        freeMiB: Math.round(freeBytes / MIB),
-      },
-    )
+    this.#options.log.info('defragmenting an etcd member, which serves no requests until it finishes', {
+      member: endpoint,
+      freeMiB: Math.round(freeBytes / MIB),
+    })
     await this.#ask([endpoint], defragment, {}, DEFRAGMENT_MS)
   }
 
@@ -210,13 +216,10 @@ export class EtcdUpkeep {
     if (used < CALM) this.#warnings = 0
     if (passed <= this.#warnings) return
     this.#warnings = passed
-    this.#options.log.warn(
-      'etcd fills up with data and the history of some minutes; it refuses writes when it is full',
-      {
-        usedMiB: Math.round(dataBytes / MIB),
-        limitMiB: Math.round(this.#quotaBytes / MIB),
-      },
-    )
+    this.#options.log.warn('etcd is filling up with data and recent history; it will reject writes when it is full', {
+      usedMiB: Math.round(dataBytes / MIB),
+      limitMiB: Math.round(this.#quotaBytes / MIB),
+    })
   }
 
   async #ask<Q, R>(

@@ -1,12 +1,12 @@
 /**
- * Follows one generation of a datacenter's keys in etcd: turns events into batches, whole revisions in order, and goes
- * on at another member where a stream ends.
+ * Watches one generation of a datacenter's keys in etcd. It groups events into one batch per revision, in order, and
+ * fails over to another member when the stream closes.
  *
- * A member that has lost its leader ends the stream (see client.ts); one that just falls silent is noticed by those who
- * wait for a revision (`reached()`), and the stream is opened elsewhere.
+ * A member that has lost its leader closes the stream (see client.ts). A stalled stream is detected while a caller
+ * waits for a revision (`reached()`), and is then reopened on another member.
  *
- * What a new stream brings is held back until `verify` has said that it comes from the etcd that was followed before: an
- * etcd that was emptied, or another one behind the same address, would else be taken for the truth.
+ * A new stream is paused until `verify` confirms that it comes from the same store. Otherwise an emptied etcd, or a
+ * different one at the same address, would be trusted.
  */
 import { type Clock, type Logger, messageOf, type Timer } from '#base'
 import { ETCD_EVENT_DELETE, type EtcdEvent, type EtcdWatchReply } from '#codec'
@@ -17,11 +17,11 @@ import type { EtcdClient } from './client.ts'
 import { endOf, type Generation } from './keyspace.ts'
 import { watch } from './methods.ts'
 
-/** Silence while someone waits, in milliseconds, after which the stream is opened at another member. */
+/** How long the stream may stall while a caller is waiting, before it is reopened on another member. */
 const SILENCE_MS = 1_000
-/** The time between two attempts to open the stream. */
+/** Delay between attempts to open the stream. */
 const REOPEN_MS = 100
-/** How long the stream may take to tell of a replacement that is known already. */
+/** How long the stream may take to report a replacement that is already known. */
 const REPLACED_MS = 2_000
 
 export interface WatcherOptions {
@@ -30,11 +30,11 @@ export interface WatcherOptions {
   readonly log: ChangeLog
   readonly clock: Clock
   readonly logger: Logger
-  /** The key whose deletion says that this generation was replaced. */
+  /** This server's fencing token key. Its deletion means that the generation was replaced. */
   readonly own: string
-  /** @throws when the member that answers now is not one of the etcd that is followed */
+  /** @throws if the responding member does not belong to the original store */
   readonly verify: () => Promise<{ readonly member: bigint | undefined }>
-  /** Comes once, and ends the watcher: history is compacted away, or the generation was replaced. */
+  /** Called once when the watcher ends, because history was compacted or the generation was replaced. */
   readonly onEnd: (error: unknown) => void
 }
 
@@ -46,7 +46,7 @@ interface Waiter {
 
 export class Watcher {
   readonly #options: WatcherOptions
-  /** Everything up to here was handed to the log. */
+  /** The revision up to which all changes have been appended to the log. */
   #progress: number
   #pending: EtcdEvent[] = []
   #waiters: Waiter[] = []
@@ -55,7 +55,7 @@ export class Watcher {
   #timer: Timer | undefined
   #ended: { readonly reason: unknown } | undefined
 
-  /** @param from - the revision that the log begins at */
+  /** @param from - the log's initial revision */
   constructor(options: WatcherOptions, from: number) {
     this.#options = options
     this.#progress = from
@@ -67,7 +67,7 @@ export class Watcher {
     return this.#progress
   }
 
-  /** Resolves when everything up to a revision was handed over. @throws why the watcher ended */
+  /** Resolves when all changes up to a revision have been delivered. @throws the error that ended the watcher */
   reached(revision: number): Promise<void> {
     if (revision <= this.#progress) return Promise.resolve()
     if (this.#ended) return Promise.reject(this.#ended.reason)
@@ -87,7 +87,7 @@ export class Watcher {
       }
       if (clock.nowMs() - this.#heardMs < SILENCE_MS) return
       this.#heardMs = clock.nowMs()
-      logger.warn('a member of etcd tells of no changes though there are some, asking another')
+      logger.warn('the etcd watch has stalled, switching to another member')
       this.#reopen(true)
     })
   }
@@ -95,7 +95,7 @@ export class Watcher {
   #open(): void {
     const { client, keys, clock, logger } = this.#options
     if (this.#ended) return
-    // Replaces an attempt that is due: of two streams, one would never be ended.
+    // Cancel any scheduled attempt. Otherwise two streams would open and one would leak.
     this.#timer?.cancel()
     this.#pending = []
     let opened: ReturnType<typeof client.stream<Parameters<typeof watch.request.encode>[0], EtcdWatchReply>>
@@ -121,11 +121,11 @@ export class Watcher {
       if (over) return
       finish()
       avoid()
-      logger.debug('the stream of changes from etcd ended, opening it again', { reason })
+      logger.debug('the etcd watch stream closed, reopening it', { reason })
       this.#timer = clock.after(REOPEN_MS, () => this.#open())
     }
     stream.on('error', (error: unknown) => broke(messageOf(error)))
-    stream.on('end', () => broke('it was ended'))
+    stream.on('end', () => broke('closed by etcd'))
     const take = (reply: EtcdWatchReply) => {
       try {
         this.#take(reply, broke)
@@ -138,7 +138,7 @@ export class Watcher {
         if (created.header) client.check(created.header)
         const { member } = await this.#options.verify()
         if (over || this.#ended) return
-        if (member !== created.header?.member) return broke('another member answers by now')
+        if (member !== created.header?.member) return broke('a different member is responding now')
         take(created)
         stream.resume()
       } catch (error) {
@@ -178,7 +178,7 @@ export class Watcher {
       })
     }
     if (reply.canceled) {
-      broke(reply.cancelReason || 'it was cancelled')
+      broke(reply.cancelReason || 'cancelled by etcd')
       return
     }
     for (const event of reply.events ?? []) this.#pending.push(event)
@@ -189,7 +189,7 @@ export class Watcher {
       const revision = events[at]?.kv?.modRevision ?? 0
       let end = at
       while (end < events.length && events[end]?.kv?.modRevision === revision) end++
-      // A stream that was opened again may begin with what is known.
+      // A reopened stream may repeat known revisions.
       if (revision > this.#progress) this.#hand(revision, events.slice(at, end))
       at = end
     }
@@ -227,8 +227,8 @@ export class Watcher {
   }
 
   /**
-   * The generation is known to be replaced: resolves when the stream has come as far and ended, so that what was written
-   * before is still handed over.
+   * Call when the generation is known to be replaced. Resolves once the stream has reached the replacement and ended,
+   * so that earlier writes are still delivered.
    */
   async replaced(revision: number): Promise<void> {
     const ended = this.reached(Number.POSITIVE_INFINITY).catch(() => {})
@@ -237,7 +237,7 @@ export class Watcher {
     timer.cancel()
   }
 
-  /** Ends it; those who wait hear why. */
+  /** Stops the watcher and rejects all waiters with `reason`. */
   end(reason: unknown): void {
     if (this.#ended) return
     this.#ended = { reason }

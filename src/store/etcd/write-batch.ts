@@ -1,12 +1,12 @@
 /**
- * Many transactions in one of etcd's, and what its answer means for each. Pure.
+ * Combines many engine transactions into one etcd transaction, and maps the result back to each. Pure.
  *
- * Transactions go together when none of them writes what another one expects or writes: then it is the same as one
- * after the other, in any order. If one expectation fails, etcd does nothing; then it is asked which keys are where, and
- * those whose own expectations hold are tried again without the others.
+ * Transactions share a batch only if none writes a key that another compares or writes, so the batch equals any serial
+ * order. If one comparison fails, etcd applies nothing. The keys' revisions are then read, and the transactions whose
+ * conditions hold are retried without the others.
  *
- * The writer's own key is compared and written with each batch. So a batch that is sent twice happens once, and a batch
- * for a generation that was replaced (its writers' keys are deleted) does not happen at all.
+ * Each batch also compares and writes the writer's fencing token. A resent batch is therefore applied once, and a batch
+ * for a replaced generation, whose tokens are deleted, is never applied.
  */
 import type { EtcdCompare, EtcdOperation, EtcdTxn, EtcdTxnReply } from '#codec'
 import type { QueuedTransaction } from '../commit-queue.ts'
@@ -15,10 +15,10 @@ import { MAX_TRANSACTION_BYTES } from '../transaction.ts'
 import type { Generation } from './keyspace.ts'
 import { answerTo, expectRevision, foundBy, putOf, readOf, writeOf } from './operations.ts'
 
-/** etcd's `--max-txn-ops`, which counts comparisons and operations each; the writer's key takes one of both. */
+/** etcd's `--max-txn-ops`, which limits comparisons and operations separately. The fencing token uses one of each. */
 export const MAX_OPERATIONS = 128
 
-/** Every expectation of a transaction, writes before conditions. */
+/** Returns all expected revisions of a transaction: writes first, then conditions. */
 export function expectationsOf({ writes, conditions = [] }: Transaction): { key: string; expect: number }[] {
   const expected: { key: string; expect: number }[] = []
   for (const { key, expect } of writes) if (expect !== undefined) expected.push({ key, expect })
@@ -26,7 +26,7 @@ export function expectationsOf({ writes, conditions = [] }: Transaction): { key:
   return expected
 }
 
-/** Whether etcd can compare and write its keys one by one, with the writer's key; if not, see large.ts. */
+/** Whether the transaction and the fencing token fit etcd's operation limit. If not, see large.ts. */
 export function fitsInBatch(transaction: Transaction): boolean {
   return transaction.writes.length < MAX_OPERATIONS && countExpectations(transaction) < MAX_OPERATIONS
 }
@@ -37,10 +37,15 @@ export function countExpectations({ writes, conditions }: Transaction): number {
   return count
 }
 
-/** Says of one transaction after the other whether it goes into the batch; the first always does. */
+/**
+ * Returns a stateful predicate that decides whether each successive transaction joins the batch. The first always does.
+ */
 export function batchRule(): (queued: QueuedTransaction) => boolean {
   const written = new Set<string>()
-  /** Expected revisions of keys that are not written. Many transactions share one, which is compared once. */
+  /**
+   * Expected revisions of keys that are compared but not written. A condition shared by many transactions is compared
+   * once.
+   */
   const relied = new Map<string, number>()
   let writes = 1
   let expectations = 1
@@ -67,7 +72,7 @@ export function batchRule(): (queued: QueuedTransaction) => boolean {
   }
 }
 
-/** The writer's fencing token: the revision that it must have, and the value that the batch gives it. */
+/** The writer's fencing token: its required revision, and the value that the batch writes to it. */
 export interface FencingToken {
   readonly key: string
   readonly expect: number
@@ -98,12 +103,15 @@ export function encodeBatch(batch: readonly Transaction[], keys: Generation, tok
   return { compare, success, failure: [readOf(token.key)] }
 }
 
-/** The keys that a batch has expectations of, each once. */
+/** Returns the distinct keys that a batch compares. */
 export function expectedKeys(batch: readonly Transaction[]): string[] {
   return [...new Set(batch.flatMap((transaction) => expectationsOf(transaction)).map(({ key }) => key))]
 }
 
-/** Asks for the mod revisions of at most MAX_OPERATIONS keys. @param revision - as of when; 0: now */
+/**
+ * Encodes a read of the mod revisions of at most MAX_OPERATIONS keys. @param revision - the revision to read at, or 0
+ * for the latest
+ */
 export function encodeQuestion(asked: readonly string[], keys: Generation, revision = 0): EtcdTxn {
   return {
     compare: [],
@@ -112,7 +120,7 @@ export function encodeQuestion(asked: readonly string[], keys: Generation, revis
   }
 }
 
-/** Returns the revisions of the keys that a question asked for; 0 for those that do not exist. */
+/** Returns the mod revision of each key in a revision read, or 0 if the key does not exist. */
 export function revisionsIn(question: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
   const revisions = new Map<string, number>()
   for (const [position, operation] of (question.success ?? []).entries()) {
@@ -121,7 +129,7 @@ export function revisionsIn(question: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap
   return revisions
 }
 
-/** The keys whose expectations do not hold, in the transaction's order. */
+/** Returns the keys whose expected revisions do not match, in the transaction's order. */
 export function conflictsOf(
   transaction: Transaction,
   keys: Generation,
@@ -132,7 +140,7 @@ export function conflictsOf(
     .map(({ key }) => key)
 }
 
-/** Whether a batch that succeeded changed a record: it put one, or deleted one that was there. */
+/** Whether a successful batch changed a record, by a put or by deleting an existing key. */
 export function changedRecords(batch: readonly Transaction[], reply: EtcdTxnReply): boolean {
   const writes = batch.flatMap((transaction) => transaction.writes)
   if (writes.some(({ value }) => value !== null)) return true
