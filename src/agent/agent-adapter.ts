@@ -1,5 +1,6 @@
 /**
- * The agent as the HTTP API knows it (AgentPort): its services and checks, its pools, its own facts, its commands.
+ * Implements `AgentPort`, the HTTP API's view of the agent: local services and checks, gossip pools, agent information
+ * and commands.
  */
 
 import type { AgentMember, AgentPort, AgentSelf } from '#api'
@@ -23,7 +24,7 @@ export interface AgentAdapterDependencies {
   readonly core: ServerCore
   readonly local: RegisteredServices
   readonly events: UserEvents
-  /** Absent where connect is disabled. */
+  /** Undefined if the service mesh (`connect`) is disabled. */
   readonly leafs: Leafs | undefined
   readonly proxies: Rulesets
   readonly logSink: LogSink
@@ -31,7 +32,7 @@ export interface AgentAdapterDependencies {
   readonly clock: Clock
 }
 
-/** Commands that concern the whole server. */
+/** Commands that act on the whole server. */
 export interface AgentCommands {
   leave(): Promise<void>
   reload(): Promise<void>
@@ -64,7 +65,7 @@ export class AgentAdapter implements AgentPort {
     this.prometheusRetentionMs = facts.config.telemetry.prometheusRetentionMs
   }
 
-  /** Takes the commands that concern the whole server, before any request is answered. */
+  /** Supplies the server-wide commands. Must be called before the first request is served. */
   connect(commands: AgentCommands): void {
     this.#commands = commands
   }

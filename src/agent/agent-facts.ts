@@ -1,7 +1,7 @@
 /**
- * What an agent says of itself: /v1/agent/self, host, version, and the blocks of `info`.
+ * Builds the responses of /v1/agent/self, /v1/agent/host and /v1/agent/version, including the sections of `hanse info`.
  *
- * Facts only; secrets of the configuration stand as "hidden".
+ * Secrets in the configuration are redacted as "hidden".
  */
 import os from 'node:os'
 import type { AgentMember, AgentSelf, AgentVersion } from '#api'
@@ -15,7 +15,7 @@ import { type GrpcAddresses, portOf } from './listeners.ts'
 const NS_PER_MS = 1e6
 const STATUS: Readonly<Record<Member['status'], number>> = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 }
 
-/** Returns a member of a pool as the HTTP API shows it. */
+/** Converts a gossip member to its HTTP API representation. */
 export function agentMember(member: Member): AgentMember {
   return {
     Name: member.name,
@@ -40,13 +40,13 @@ export const agentVersion: AgentVersion = {
 }
 
 const SECRET = /^(encrypt|tokens|.*token|.*key|.*secret|.*password|(proxy-)?authorization|(set-)?cookie)$/i
-/** The parts of texts that are secret: passwords and tokens in URLs. */
+/** Patterns that redact secrets inside a string, such as passwords and tokens in URLs. */
 const SECRET_PARTS = [
   [/(:\/\/[^/\s:@]*):[^/\s@]+@/g, '$1:hidden@'],
   [/\b(\w*(?:secret|password|token|key)\w*)=[^&\s]+/gi, '$1=hidden'],
 ] as const
 
-/** The configuration for people to look at: secrets hidden, the rest as it is. */
+/** Returns `DebugConfig`: the runtime configuration with secrets redacted. */
 export function debugConfig(config: RuntimeConfig, open: GrpcAddresses): Readonly<Record<string, unknown>> {
   const hide = (key: string, value: unknown): unknown => {
     if (SECRET.test(key) && value !== undefined && value !== '') return 'hidden'
@@ -60,8 +60,8 @@ export function debugConfig(config: RuntimeConfig, open: GrpcAddresses): Readonl
 }
 
 /**
- * What clients look up in Consul's own configuration: Nomad finds out by it what a machine offers to its jobs. -1 stands
- * for a port that is not open.
+ * The fields of Consul's `DebugConfig` that clients read. Nomad uses them to fingerprint a node's features. A closed
+ * port is -1.
  */
 function knownToClients(
   { connect, listen, ports }: RuntimeConfig,
@@ -78,7 +78,7 @@ function knownToClients(
   }
 }
 
-/** What is known of this server at one moment. */
+/** A snapshot of this server's state, from which /v1/agent/self is built. */
 export interface SelfFacts {
   readonly config: RuntimeConfig
   readonly nodeId: string
@@ -88,12 +88,12 @@ export interface SelfFacts {
   readonly lanStats: Readonly<Record<string, string>>
   readonly wanStats: Readonly<Record<string, string>>
   readonly state: State
-  /** "ip:port" of the leader's server port; empty when there is none. */
+  /** The leader's RPC address as "ip:port", or '' if there is no leader. */
   readonly leaderAddress: string
   readonly leading: boolean
-  /** How old what is here may be. */
+  /** Upper bound on the staleness of this server's state. */
   readonly lastContactMs: number
-  /** Servers of this datacenter, ourselves included. */
+  /** Number of servers in this datacenter, including this one. */
   readonly servers: number
   readonly datacenters: number
   readonly meta: Readonly<Record<string, string>>
@@ -101,7 +101,7 @@ export interface SelfFacts {
   readonly checks: number
 }
 
-/** Returns what `GET /v1/agent/self` answers. */
+/** Builds the response of `GET /v1/agent/self`. */
 export function agentSelf(facts: SelfFacts): AgentSelf {
   const { config, nodeId, lan } = facts
   const own = lan.members().find((member) => member.name === lan.localName)
@@ -125,7 +125,7 @@ export function agentSelf(facts: SelfFacts): AgentSelf {
   }
 }
 
-/** By which Envoy is started: its versions, and the ports where it gets its configuration, first the one with TLS. */
+/** Returns the data needed to start Envoy: the supported versions and the xDS ports. `Port` prefers the TLS port. */
 function xdsFacts({ grpc, grpcTls }: GrpcAddresses): AgentSelf['xDS'] {
   const Ports = { Plaintext: portOf(grpc), TLS: portOf(grpcTls) }
   const Port = Ports.TLS < 0 ? Ports.Plaintext : Ports.TLS
@@ -137,7 +137,7 @@ function emptyMember(name: string): AgentMember {
   return { Name: name, Addr: '', Port: 0, Tags: {}, Status: 0, ...zero }
 }
 
-/** The blocks of `info`. "raft" is what tools look for: who leads, and at which index of the state we are. */
+/** Returns the sections of `hanse info`. Tools read the leader and the state index from the "raft" section. */
 function stats(facts: SelfFacts): AgentSelf['Stats'] {
   const index = String(facts.state.index)
   return {
@@ -175,7 +175,7 @@ function lastContact(ms: number): string {
   return whole === 0 ? '0' : formatDuration(whole * NS_PER_MS)
 }
 
-/** /v1/agent/host. */
+/** Builds the response of `GET /v1/agent/host`. */
 export function hostFacts(clock: Clock): Readonly<Record<string, unknown>> {
   const total = os.totalmem()
   const free = os.freemem()

@@ -1,9 +1,10 @@
 /**
- * The agent's own tokens: what the configuration names, what was set while it ran, and, where that is wanted, what it
- * remembers of the latter over a restart.
+ * The agent's own ACL tokens, from the configuration or set through the HTTP API, with optional persistence across
+ * restarts.
  *
- * What was set wins, so that a replaced token does not come back: where it is remembered, until it is set again;
- * elsewhere, until the configuration names another one. The file is readable by its owner alone; no message names a token.
+ * A token set through the API takes precedence, so that a replaced token does not come back. With persistence, it
+ * applies until it is set again. Without persistence, it applies until the configured token changes. The token file is
+ * readable only by its owner, and tokens never appear in messages.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,20 +19,20 @@ export const TOKEN_KINDS = [
   'replication',
   'dns',
 ] as const
-/** What one of the agent's own tokens is for. */
+/** The purpose of an agent token. */
 export type TokenKind = (typeof TOKEN_KINDS)[number]
 
 const FILE = 'acl-tokens.json'
-/** Says that the file has only tokens that were set. */
+/** Marks a file that contains only tokens set through the API. */
 const FORMAT_KEY = 'format'
 const FORMAT = 2
 const SECRET_FILE_MODE = 0o600
-/** Longest token; Consul's are UUIDs. */
+/** Maximum token length. Consul's tokens are UUIDs. */
 const MAX_TOKEN_CHARACTERS = 256
 
 type Tokens = Partial<Record<TokenKind, string>>
 
-/** Where the agent's own tokens come from, and whether they outlive a restart. */
+/** The configured agent tokens and the persistence settings. */
 export interface AgentTokensOptions {
   readonly dataDir: string
   /** `acl.enable_token_persistence`. */
@@ -40,12 +41,12 @@ export interface AgentTokensOptions {
   readonly configured: Readonly<Record<string, string>>
 }
 
-/** The tokens that the agent itself uses: from the configuration, or set by HTTP. */
+/** The tokens that the agent itself uses, from the configuration or set through the HTTP API. */
 export class AgentTokens {
   readonly #options: AgentTokensOptions
   readonly #log: Logger
   #configured: Tokens
-  /** Set by HTTP; an empty one was taken away. */
+  /** Tokens set through the HTTP API. An empty string means that the token was cleared. */
   readonly #set: Tokens
   readonly #listeners = new Set<(kind: TokenKind) => void>()
 
@@ -57,7 +58,7 @@ export class AgentTokens {
     this.#warn()
   }
 
-  /** Takes the tokens of a configuration that was read again. */
+  /** Applies the tokens of a reloaded configuration. */
   configure(configured: Readonly<Record<string, string>>): void {
     const before = TOKEN_KINDS.map((kind) => this.get(kind))
     if (!this.#options.persist) {
@@ -69,34 +70,34 @@ export class AgentTokens {
     for (const [at, kind] of TOKEN_KINDS.entries()) if (this.get(kind) !== before[at]) this.#tell(kind)
   }
 
-  /** Names the settings that are not in force. */
+  /** Warns about configured tokens that are overridden. */
   #warn(): void {
     for (const kind of TOKEN_KINDS) {
       const configured = this.#configured[kind] ?? ''
       if (configured === '' || configured === this.get(kind)) continue
       const remedy = 'remove the setting, or set its token with "hanse acl set-agent-token"'
-      this.#log.warn('a configured token is not used: another one was set over HTTP', {
+      this.#log.warn('a configured token is ignored because a different token was set through the HTTP API', {
         setting: `acl.tokens.${kind}`,
         remedy,
       })
     }
   }
 
-  /** Empty where none is set. */
+  /** Returns the effective token, or '' if there is none. */
   get(kind: TokenKind): string {
     return this.#set[kind] ?? this.#configured[kind] ?? ''
   }
 
-  /** Whether the token in force is the one that the configuration names. */
+  /** Whether the effective token is the configured one. */
   isConfigured(kind: TokenKind): boolean {
     return this.get(kind) === this.#configured[kind]
   }
 
-  /** Sets a token from now on; an empty one takes it away. @throws HanseError TOKENS_NOT_WRITTEN, TOKEN_TOO_LONG */
+  /** Sets a token, or clears it if empty. @throws HanseError TOKENS_NOT_WRITTEN, TOKEN_TOO_LONG */
   set(kind: TokenKind, token: string): void {
     if (token.length > MAX_TOKEN_CHARACTERS) throw agentError('TOKEN_TOO_LONG', { limit: MAX_TOKEN_CHARACTERS })
     this.#set[kind] = token
-    // It is in use also where it cannot be remembered.
+    // The token takes effect even if persisting it fails.
     this.#tell(kind)
     if (this.#options.persist) this.#write()
   }
@@ -109,7 +110,7 @@ export class AgentTokens {
     for (const listener of this.#listeners) listener(kind)
   }
 
-  /** Writes the file whole or not at all. */
+  /** Writes the token file atomically. */
   #write(): void {
     const path = join(this.#options.dataDir, FILE)
     try {
@@ -123,8 +124,8 @@ export class AgentTokens {
 }
 
 /**
- * Reads the tokens that were set. A file without a format also has tokens of the configuration as it was then: where one is
- * configured today, that one counts.
+ * Reads the persisted tokens. A file without the format marker also contains tokens that were configured when it was
+ * written, so currently configured tokens take precedence over its entries.
  */
 function remembered(path: string, configured: Tokens, log: Logger): Tokens {
   try {
@@ -136,7 +137,7 @@ function remembered(path: string, configured: Tokens, log: Logger): Tokens {
     )
     return Object.fromEntries(kept)
   } catch (error) {
-    if (codeOf(error) !== 'ENOENT') log.warn('stored tokens could not be read', { path })
+    if (codeOf(error) !== 'ENOENT') log.warn('failed to read persisted tokens', { path })
     return {}
   }
 }
@@ -147,7 +148,7 @@ export function isTokenKind(kind: string): kind is TokenKind {
 
 const RESET_FILE = 'acl-bootstrap-reset'
 
-/** The reset index that an operator wrote into the data directory; the file is removed. */
+/** Reads the ACL bootstrap reset index that an operator wrote to the data directory, and deletes the file. */
 export async function takeBootstrapReset(dataDir: string): Promise<number | undefined> {
   const path = join(dataDir, RESET_FILE)
   try {

@@ -1,6 +1,6 @@
 /**
- * Puts a server together: `startParts()` starts its parts in their order. A stop, and a start that fails, stops them in
- * reverse.
+ * Assembles a server. `startComponents()` starts its components in dependency order. A shutdown or a failed start stops
+ * them in reverse order.
  */
 import { metricsDump } from '#api'
 import { type Clock, collectAtRest, type LogSink, Metrics, ownHeap, type Random } from '#base'
@@ -24,12 +24,12 @@ import { checkNotConsulData, locateStore } from './store/location.ts'
 import { startUserServers } from './user-servers.ts'
 import { ownAccess, Watches } from './watches.ts'
 
-/** How long `leave` waits before it begins: the answer to the request for it goes out first. */
+/** Delay before `leave` begins, so that the HTTP response to the leave request is sent first. */
 const LEAVE_DELAY_MS = 50
 
 export interface AgentOptions {
   readonly config: RuntimeConfig
-  /** Reads the configuration again, for a reload. */
+  /** Re-reads the configuration for a reload. */
   readonly reloadConfig: () => ReadConfig
 }
 
@@ -39,32 +39,33 @@ export interface AgentDependencies {
   readonly random: Random
   /** See CoreDependencies. */
   readonly openStore?: (() => Promise<Engine>) | undefined
-  /** Ends a start that waits for other servers. */
+  /** Cancels a start that is waiting for other servers. */
   readonly signal?: AbortSignal
 }
 
-/** A server that runs. */
+/** A running server. */
 export interface Agent {
   readonly ports: OpenPorts
   readonly core: ServerCore
-  /** What the HTTP API serves: `GET /v1/agent/self`. */
+  /** The routes that the HTTP API serves, such as `GET /v1/agent/self`. */
   readonly routes: readonly string[]
-  /** Resolves when the server has stopped: with undefined when it was asked to, else with the reason. */
+  /** Resolves when the server has stopped: with undefined after a requested stop, otherwise with the reason. */
   readonly stopped: Promise<string | undefined>
-  /** Stops without a goodbye: others see this server fail. */
+  /** Stops without leaving the gossip pools, so other members see this server as failed. */
   shutdown(): Promise<void>
-  /** Says goodbye to both pools, then stops. */
+  /** Leaves both gossip pools gracefully, then stops. */
   leave(): Promise<void>
-  /** Takes the configuration as it is now. @throws what is wrong with it; nothing is changed then */
+  /** Reloads the configuration. @throws the configuration error, in which case nothing is changed */
   reload(): Promise<void>
-  /** All metrics as text, a line for each. */
+  /** Returns all metrics as text, one per line. */
   metrics(): string
 }
 
 /**
- * Starts a server; resolves when it serves.
+ * Starts a server and resolves once it is serving.
  *
- * @throws HanseError of what is wrong: configuration, certificates, data directory, ports. What has started is stopped
+ * @throws HanseError for a problem with the configuration, certificates, data directory or ports, after stopping the
+ *   components already started
  */
 export async function startServer(options: AgentOptions, dependencies: AgentDependencies): Promise<Agent> {
   const { config } = options
@@ -76,7 +77,7 @@ export async function startServer(options: AgentOptions, dependencies: AgentDepe
     return await startParts(options, dependencies, settings, directory, started)
   } catch (error) {
     await started.stop()
-    // Of two servers that are started at once on an empty directory, the one that has locked the store owns what is there.
+    // If two servers start at once on an empty directory, its contents belong to the server that locked the store.
     if (!storeError.is(error, 'STORE_LOCKED')) directory.takeBack()
     throw error
   }
@@ -124,12 +125,12 @@ async function startParts(
   const watches = started.add(new Watches({ access, clock, random, log: log.named('watch') }), (all) => all.stop())
   const reload = makeReload({ read: reloadConfig, settings, core, ...own, http, dns, watches, logSink, clock, log })
 
-  // Everything is built: parts that were made early are given what was made later.
+  // All components exist now. Wire up the dependencies that early components have on later ones.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])
   core.proxies.connect({ nodeName: config.nodeName, rulesets: own.proxies, envoys: own.envoys })
   agent.connect({ reload, leave: async () => void clock.after(LEAVE_DELAY_MS, () => void shutdown.leave()) })
 
-  // Everything has started: unless the server has to end already, requests are answered from here on.
+  // Startup is complete. Begin serving requests, unless a shutdown is already required.
   core.mustEnd.throwIfAborted()
   shutdown.watch(core)
   core.open()

@@ -1,8 +1,9 @@
 /**
- * The certificates that this server depends on: the mesh's roots and intermediates, its own (server port, HTTPS), and its
- * services' leafs. Their expiry is shown in the federation's status and as gauges, in seconds from now.
+ * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, its own certificates
+ * (RPC, HTTPS), and its services' leaf certificates. Expiry appears in the federation status and as gauges, in seconds
+ * from now.
  *
- * `hanse.certificate.expiry` has each one; Consul's names have those that are in use.
+ * `hanse.certificate.expiry` covers every certificate. The gauges with Consul's names cover only the active ones.
  */
 import { type Clock, codeOf, type Labels, type Logger, type Metrics, messageOf } from '#base'
 import { CertificateExpiries, type CertificateExpiry } from '#ca'
@@ -15,9 +16,9 @@ const MS_PER_S = 1_000
 export interface CertificatesDependencies {
   readonly state: State
   readonly identity: () => TlsIdentity | undefined
-  /** What the HTTPS port shows; undefined while there is none. */
+  /** The HTTPS listener's certificate, or undefined if there is none. */
   readonly https: () => TlsIdentity | undefined
-  /** What is configured for gRPC, likewise. */
+  /** The gRPC listener's certificate, or undefined if there is none. */
   readonly grpc: () => TlsIdentity | undefined
   readonly clock: Clock
   readonly log: Logger
@@ -30,7 +31,7 @@ interface Gauge {
   readonly remainingMs: number
 }
 
-/** Watches when this server's certificates end. */
+/** Monitors the expiry of this server's certificates. */
 export class Certificates {
   readonly #datacenter: string
   readonly #dependencies: CertificatesDependencies
@@ -45,7 +46,10 @@ export class Certificates {
     this.#dependencies = dependencies
   }
 
-  /** Takes the leafs of this agent's services, which are made later. @param leafs - PEM texts of those that there are now */
+  /**
+   * Supplies the leaf certificates of the agent's services, which are created later. @param leafs - returns the current
+   * certificates as PEM
+   */
   connect(leafs: () => readonly string[]): void {
     this.#leafs = leafs
   }
@@ -59,7 +63,9 @@ export class Certificates {
     this.#timer?.cancel()
   }
 
-  /** By expiry, the nearest first; empty, with a line in the log, when one of them cannot be read. */
+  /**
+   * Lists the certificates, earliest expiry first. If one cannot be parsed, logs a warning and returns an empty list.
+   */
   list(): readonly CertificateExpiry[] {
     const { state, identity, https, grpc, clock, log } = this.#dependencies
     const roots = state.read((tx) => tx.caRoots()).value?.Roots ?? []
@@ -71,14 +77,17 @@ export class Certificates {
     } catch (error) {
       const reason = messageOf(error)
       if (reason !== this.#failed) {
-        log.warn('when certificates end is not known: one cannot be read', { code: codeOf(error), error: reason })
+        log.warn('cannot determine certificate expiry: failed to parse a certificate', {
+          code: codeOf(error),
+          error: reason,
+        })
       }
       this.#failed = reason
       return []
     }
   }
 
-  /** Sets the gauges, and forgets those of certificates that are gone. */
+  /** Updates the gauges and drops those of removed certificates. */
   measure(): void {
     const { metrics } = this.#dependencies
     const gauges = this.#measured(this.list())

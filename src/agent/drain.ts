@@ -1,30 +1,33 @@
 /**
- * The end of a server's port: callers are asked to go elsewhere, and the calls that have arrived are answered, before the
- * parts that answer them stop. So a restart fails no call that another server can answer.
+ * Graceful drain of the server RPC port. Clients are told to use another server, and in-flight RPCs complete before
+ * their handlers stop. A restart therefore fails no RPC that another server could handle.
  */
 import { type Clock, sleep } from '#base'
 import type { ServerPort } from '#net'
 
-/** How long callers have to confirm that they send no more calls: enough for a slow connection, not for a dead one. */
+/**
+ * How long clients have to acknowledge that they will send no more RPCs. Long enough for a slow connection, but not for
+ * a dead one.
+ */
 const HEARD_LIMIT_MS = 3_000
-/** How long reads may take from then on; blocking queries are asked again elsewhere. */
+/** How long reads may take after that. Clients retry blocking queries on another server. */
 const DRAIN_LIMIT_MS = 500
-/** How long writes may take, which callers must not repeat: as long as the store may take. */
+/** How long writes may take. Clients must not retry writes, so this matches the store's own timeout. */
 const WRITE_LIMIT_MS = 10_000
 const LOOK_MS = 10
 
-/** Counts the calls that are under way, and waits for them when the server stops. */
+/** Counts in-flight RPCs and waits for them at shutdown. */
 export class Drain {
   #calls = 0
   #writes = 0
   #over = false
 
-  /** No call that arrives from now on can be answered. */
+  /** Whether draining has finished, so that no new RPC can be served. */
   get over(): boolean {
     return this.#over
   }
 
-  /** Counts a call until it is answered. */
+  /** Tracks an RPC until it completes. */
   async count<T>(call: Promise<T>, writes: boolean): Promise<T> {
     this.#calls++
     if (writes) this.#writes++

@@ -1,33 +1,33 @@
 /**
- * For tests: runs a command line against a real HTTP server that gives prepared answers and keeps what it was asked.
+ * Test helper: runs a command line against a real HTTP server that returns canned responses and records the requests.
  */
 import http from 'node:http'
 import { PassThrough, Readable, Writable } from 'node:stream'
 import { run } from './program.ts'
 
-/** What the agent of a test answers. */
+/** A canned response of the fake agent. */
 export interface CannedAnswer {
   readonly status?: number
   readonly body?: unknown
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** The answers by "METHOD path?query"; several answers of one question come one after another, the last stays. */
+/** Responses by "METHOD path?query". A list is served in order, and its last response repeats. */
 export type CannedAnswers = Readonly<Record<string, CannedAnswer | readonly CannedAnswer[]>>
 
-/** What the agent of a test was asked. */
+/** A request that the fake agent received. */
 export interface AskedRequest {
   readonly line: string
   readonly headers: http.IncomingHttpHeaders
   readonly body: string
 }
 
-/** How a command ended, and what it wrote and asked. */
+/** A command's exit status, output and recorded requests. */
 export interface RanCommand {
   readonly status: number
   readonly stdout: string
   readonly stderr: string
-  /** Both as a terminal shows them. */
+  /** Standard output and standard error, interleaved as on a terminal. */
   readonly both: string
   readonly asked: readonly AskedRequest[]
 }
@@ -56,12 +56,12 @@ function startServer(answers: CannedAnswers, asked: AskedRequest[]): Promise<htt
     const turn = turns.get(line) ?? 0
     turns.set(line, turn + 1)
     const list: readonly (CannedAnswer | undefined)[] = Array.isArray(prepared) ? prepared : [prepared]
-    send(response, list[turn] ?? list.at(-1) ?? { status: 500, body: `no answer is prepared for ${line}` })
+    send(response, list[turn] ?? list.at(-1) ?? { status: 500, body: `no canned response for ${line}` })
   })
   return new Promise((resolve) => server.listen(0, '127.0.0.1', () => resolve(server)))
 }
 
-/** A sink whose text is kept twice: alone, and in the order of both. */
+/** Returns a stream that records its output twice: in its own buffer and in the interleaved buffer. */
 function keeper(own: Buffer[], both: Buffer[], isTTY: boolean): Writable {
   const kept = new Writable({
     write(chunk: Buffer, _, done) {
@@ -73,7 +73,7 @@ function keeper(own: Buffer[], both: Buffer[], isTTY: boolean): Writable {
   return Object.assign(kept, { isTTY })
 }
 
-/** Runs a command as the program would, with an agent that answers what the test has prepared. */
+/** Runs a command in this process, against a fake agent that returns the canned responses. */
 export async function runCommand(words: readonly string[], options: RunOptions = {}): Promise<RanCommand> {
   const asked: AskedRequest[] = []
   const server = options.answers ? await startServer(options.answers, asked) : undefined
@@ -96,5 +96,5 @@ export async function runCommand(words: readonly string[], options: RunOptions =
   }
 }
 
-/** Standard input that nobody ends. */
+/** A standard input stream that never closes. */
 export const endlessInput = (): Readable => new PassThrough()

@@ -1,34 +1,42 @@
 /**
- * `hanse up` (`npm start`): a federation of datacenters on this machine.
+ * `hanse up` (`npm start`): runs a federation of datacenters on this host.
  */
 import type { Command } from './command.ts'
 
 export const command: Command = {
   name: 'up',
-  help: `Starts two federated datacenters (or more), each with a server, a mesh gateway and a demo service, verifies that
-they read and call each other through the gateways, and stays until Ctrl-C. Nothing is left behind. Access control denies by
-default; the bootstrap token is in a file that the output names. Certificates between servers and services are always on:
-mesh gateways route by them.`,
+  help: `Starts two or more federated datacenters, each with a server, a mesh gateway and a demo service. Verifies cross-datacenter queries
+and service calls through the gateways, then runs until Ctrl-C and cleans up. ACLs are enabled with a default deny policy; the
+output shows which file contains the bootstrap token. TLS between servers and between services is always enabled, because mesh
+gateways route by SNI.`,
   flags: {
     datacenters: {
       kind: 'string',
       value: 'names',
-      help: 'Names with commas between, the primary first; default dc1,dc2',
+      help: 'Comma-separated datacenter names, primary first (default: dc1,dc2)',
     },
-    'data-dir': { kind: 'string', value: 'directory', help: 'Keep everything there, and resume from it' },
+    'data-dir': {
+      kind: 'string',
+      value: 'directory',
+      help: 'Persist all state in this directory, and resume from it on the next run',
+    },
     servers: {
       kind: 'number',
       value: 'count',
-      help: 'Servers of each datacenter, default 1; several keep their data in etcd, which must be installed',
+      help: 'Servers per datacenter (default: 1); more than one requires etcd to be installed',
     },
-    'base-port': { kind: 'number', value: 'port', help: 'Fixed ports from this one on; default: free ones' },
+    'base-port': {
+      kind: 'number',
+      value: 'port',
+      help: 'Use fixed ports, starting at this one (default: any free ports)',
+    },
     envoy: {
       kind: 'bool',
-      help: 'Envoy as sidecars and mesh gateways, in place of the built-in proxies; it must be installed',
+      help: 'Use Envoy instead of the built-in proxies for sidecars and mesh gateways; Envoy must be installed',
     },
-    acls: { kind: 'bool', help: 'Access control that denies by default; -acls=false: none' },
-    'gossip-encryption': { kind: 'bool', help: 'Encrypted gossip; -gossip-encryption=false: none' },
-    check: { kind: 'bool', help: 'End after the verification, with status 0 if it succeeded' },
+    acls: { kind: 'bool', help: 'Enable ACLs with a default deny policy; -acls=false disables them' },
+    'gossip-encryption': { kind: 'bool', help: 'Encrypt gossip; -gossip-encryption=false disables encryption' },
+    check: { kind: 'bool', help: 'Exit after the verification, with status 0 if it succeeded' },
   },
   async run({ flags, env, print, signal }) {
     const { up } = await import('#local')

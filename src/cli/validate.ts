@@ -1,5 +1,5 @@
 /**
- * `hanse validate`: reads configuration as `hanse agent` would, and says what is wrong with it.
+ * `hanse validate`: loads the configuration as `hanse agent` would, and reports its errors.
  */
 import { existsSync } from 'node:fs'
 import { HanseError, messageOf, systemClock } from '#base'
@@ -8,22 +8,26 @@ import { cliError } from './errors.ts'
 import { unusedKeyWarning } from './gossip-key.ts'
 
 const SERVICES_ONLY =
-  'These files only have services and checks: register them with `hanse services register`, or validate them with the rest of the configuration, as its whole directory'
+  'These files contain only services and checks: register them with `hanse services register`, or validate the whole configuration directory'
 
 export const command: Command = {
   name: 'validate',
   usage: '[flags of hanse agent] FILE or DIRECTORY...',
-  help: `Reads configuration as \`hanse agent\` would, with the certificates that it names, and says what is wrong with it. Nothing
-is started. Give it the flags that the agent is started with, such as -server, where they complete the files. What it accepts
-an agent starts with on this machine, if its ports are free and its directories writable.`,
+  help: `Loads the configuration and its certificates as \`hanse agent\` would, and reports any errors. Nothing is started. Also pass any
+agent flags, such as -server, that complete the files. If validation succeeds, an agent can start on this host, provided that its ports
+are free and its directories are writable.`,
   args: [1, Number.POSITIVE_INFINITY],
   flags: {
-    'config-format': { kind: 'string', value: 'hcl or json', help: 'Format of files whose names do not tell' },
-    quiet: { kind: 'bool', help: 'Say nothing when it is valid' },
+    'config-format': {
+      kind: 'string',
+      value: 'hcl or json',
+      help: 'Format of files without a .hcl or .json extension',
+    },
+    quiet: { kind: 'bool', help: 'Print nothing if the configuration is valid' },
   },
   rawArgs: true,
   async run({ args: words, print, warn, signal }) {
-    // The reader that the agent itself has, so that both take the same; loaded only where it is needed.
+    // Use the agent's own loader, so that both accept the same files. It is imported only when needed.
     const { checkNotConsulData, checkPrograms, holdDefinitionsOnly, loadConfig, readNamedFiles, separateFlags } =
       await import('#agent')
     const isOwn = (word: string) => /^--?quiet(=|$)/.test(word)
@@ -51,7 +55,7 @@ an agent starts with on this machine, if its ports are free and its directories 
   },
 }
 
-/** What cannot be read has said so already. */
+/** Treats an exception as false: the read error is already being reported. */
 function isReadable(test: () => boolean): boolean {
   try {
     return test()

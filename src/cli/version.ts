@@ -1,5 +1,5 @@
 /**
- * `hanse version`: the Consul version whose interfaces are served, Hanse's own, and the protocols.
+ * `hanse version`: prints the compatible Consul version, the Hanse version and the protocol versions.
  */
 import { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from '#base'
 import { goJson } from '#codec'
@@ -9,8 +9,8 @@ const JSON_INDENT = '   '
 
 export const command: Command = {
   name: 'version',
-  help: 'Shows the version of Consul whose interfaces are served, the version of Hanse, and the protocols it speaks.',
-  flags: { format: { kind: 'string', value: 'pretty or json', help: 'How to show them, default pretty' } },
+  help: 'Shows the Consul version whose interfaces Hanse implements, the Hanse version, and the supported protocol versions.',
+  flags: { format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' } },
   async run({ flags, print }) {
     const { current, min, max } = PROTOCOL_VERSION
     if (flags.choice('format', ['pretty', 'json']) === 'json') {

@@ -1,5 +1,5 @@
 /**
- * `hanse watch`: what an agent knows of something, once, or by a handler that runs at each change.
+ * `hanse watch`: prints the result of a query once, or runs a handler each time the result changes.
  */
 import { aborted, systemClock, systemRandom } from '#base'
 import type { Ask } from '#client'
@@ -16,26 +16,30 @@ export const command: Command = {
   usage: '[CHILD...]',
   help: [
     `Types: ${WATCH_TYPES.join(', ')}.`,
-    'Without a program the answer is printed once. With one, the program runs now and at each change, until it fails or Ctrl-C:',
-    'it gets the answer as JSON on its standard input, and the index in CONSUL_INDEX. Of events it gets those that are new.',
+    'Without CHILD, prints the current result once. Otherwise runs CHILD now and after each change, until it fails or you press Ctrl-C.',
+    'CHILD receives the result as JSON on standard input and the index in CONSUL_INDEX. For type event, it receives only new events.',
   ].join('\n'),
   args: [0, Number.MAX_SAFE_INTEGER],
   flags: {
     ...API_FLAGS,
-    type: { kind: 'string', value: 'type', help: 'What to watch' },
-    key: { kind: 'string', value: 'key', help: 'Of type key' },
-    prefix: { kind: 'string', value: 'prefix', help: 'Of type keyprefix' },
-    name: { kind: 'string', value: 'name', help: 'Of type event: only events of that name' },
+    type: { kind: 'string', value: 'type', help: 'Watch type' },
+    key: { kind: 'string', value: 'key', help: 'For type key: the key to watch' },
+    prefix: { kind: 'string', value: 'prefix', help: 'For type keyprefix: the key prefix to watch' },
+    name: { kind: 'string', value: 'name', help: 'For type event: only events with this name' },
     service: {
       kind: 'string',
       value: 'service',
-      help: 'Of types service, checks and connect_leaf; of agent_service its ID',
+      help: 'For types service, checks and connect_leaf: the service name; for agent_service: the service ID',
     },
-    tag: { kind: 'string', value: 'tag', help: 'Of type service: only instances with this tag' },
-    passingonly: { kind: 'bool', help: 'Of type service: only instances that pass their checks' },
-    state: { kind: 'string', value: 'state', help: 'Of type checks: only checks in this state' },
-    filter: { kind: 'string', value: 'expression', help: 'Of types services, nodes, service and checks' },
-    shell: { kind: 'bool', help: 'Run the program by a shell; default true' },
+    tag: { kind: 'string', value: 'tag', help: 'For type service: only instances with this tag' },
+    passingonly: { kind: 'bool', help: 'For type service: only instances with passing checks' },
+    state: { kind: 'string', value: 'state', help: 'For type checks: only checks in this state' },
+    filter: {
+      kind: 'string',
+      value: 'expression',
+      help: 'For types services, nodes, service and checks: a filter expression',
+    },
+    shell: { kind: 'bool', help: 'Run CHILD in a shell (default: true)' },
   },
   run(context) {
     const { args, flags, print, warn, signal } = context
@@ -60,17 +64,17 @@ export const command: Command = {
       const handler = { words: args, shell: !flags.has('shell') || flags.bool('shell') }
       const failure = new AbortController()
       const end = AbortSignal.any([signal, failure.signal])
-      // A handler that fails ends the watch: scripts leave it that way.
+      // A failing handler stops the watch. Scripts rely on this to exit it.
       const handle = async (answer: string, index: string) => {
         const reason = await runHandler(handler, { text: answer, index }, context)
         if (reason !== undefined) failure.abort(watchError('WATCH_HANDLER_FAILED', { reason }))
       }
-      const onRecovery = () => warn('The agent answers again')
+      const onRecovery = () => warn('The agent is responding again')
       const watching = runWatch(question, {
         ...{ ask, clock: systemClock, random: systemRandom, signal: end },
         ...{ handle, warn, onRecovery },
       })
-      // The next question may wait for minutes; it ends with the agent's client.
+      // A pending blocking query may last minutes. Closing the client cancels it.
       await Promise.race([watching, aborted(failure.signal)])
       if (failure.signal.aborted) throw failure.signal.reason
       return 0

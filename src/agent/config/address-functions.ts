@@ -1,5 +1,5 @@
 /**
- * The functions of address templates: sources of this machine's addresses, filters, and what turns them into text.
+ * The functions of go-sockaddr address templates: sources of host addresses, filters and formatters.
  *
  * Source: the public documentation of go-sockaddr's templates, which Consul's users write.
  */
@@ -18,7 +18,7 @@ import {
   RFC_NETWORKS,
 } from './ip-networks.ts'
 
-/** One of the machine's addresses, with its network. */
+/** A host address with its network. */
 interface NetworkAddress extends MachineAddress {
   /** Whether its interface has the default route. */
   readonly isDefault: boolean
@@ -27,19 +27,19 @@ interface NetworkAddress extends MachineAddress {
   readonly network: IpNetwork
 }
 
-/** What stands between two functions of a pipeline. */
+/** A value passed between the functions of a pipeline. */
 export type TemplateValue = string | number | readonly NetworkAddress[]
 
-/** Thrown by functions of a template; `expandAddresses()` adds the template to the message. */
+/** Thrown by template functions. `expandAddresses()` adds the template to the message. */
 export class TemplateProblem extends Error {}
 
 type AddressFunction = (machine: Machine, args: readonly TemplateValue[]) => TemplateValue
 
-/** Calls a function. @throws TemplateProblem when it is not known, or its arguments are wrong */
+/** Calls a template function. @throws TemplateProblem if it is unknown or its arguments are invalid */
 export function callFunction(name: string, machine: Machine, args: readonly TemplateValue[]): TemplateValue {
   const called = Object.hasOwn(FUNCTIONS, name) ? FUNCTIONS[name] : undefined
   if (!called) {
-    throw new TemplateProblem(`function "${name}" is not known; known are ${Object.keys(FUNCTIONS).join(', ')}`)
+    throw new TemplateProblem(`unknown function "${name}" (supported: ${Object.keys(FUNCTIONS).join(', ')})`)
   }
   return called(machine, args)
 }
@@ -76,12 +76,12 @@ const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
 
 function source(make: (entries: readonly NetworkAddress[]) => TemplateValue): AddressFunction {
   return (machine, args) => {
-    if (args.length > 0) throw new TemplateProblem('a source of addresses takes no argument')
+    if (args.length > 0) throw new TemplateProblem('an address source takes no arguments')
     return make(entriesOf(machine))
   }
 }
 
-/** A function whose last argument, usually piped to it, is a list of addresses. */
+/** Defines a function whose last argument, usually piped in, is a list of addresses. */
 function filter(
   count: 1 | 2,
   make: (entries: readonly NetworkAddress[], first: string, second: string) => TemplateValue,
@@ -90,7 +90,9 @@ function filter(
     const entries = args[count]
     const words = args.slice(0, count)
     if (args.length !== count + 1 || !Array.isArray(entries) || words.some((word) => typeof word === 'object')) {
-      throw new TemplateProblem(`a filter takes ${count === 1 ? 'one argument' : 'two arguments'} and addresses`)
+      throw new TemplateProblem(
+        `a filter takes ${count === 1 ? 'one argument' : 'two arguments'} and a list of addresses`,
+      )
     }
     return make(entries, String(words[0]), String(words[1] ?? ''))
   }
@@ -108,7 +110,7 @@ function entriesOf(machine: Machine): readonly NetworkAddress[] {
   })
 }
 
-/** Returns the addresses by which others reach this machine. */
+/** Returns the forwardable addresses of the interface with the default route. */
 function usual(entries: readonly NetworkAddress[]): readonly NetworkAddress[] {
   return sorted(
     entries.filter(({ isDefault, address }) => isDefault && isForwardable(address)),
@@ -127,7 +129,7 @@ function all(entries: readonly NetworkAddress[], fits: (address: string) => bool
 const joined = (entries: readonly NetworkAddress[]) => entries.map(({ address }) => address).join(' ')
 
 function onInterface(machine: Machine, [name, ...more]: readonly TemplateValue[]): readonly NetworkAddress[] {
-  if (typeof name !== 'string' || more.length > 0) throw new TemplateProblem('it takes the name of an interface')
+  if (typeof name !== 'string' || more.length > 0) throw new TemplateProblem('the function takes one interface name')
   const entries = entriesOf(machine)
   const named = entries.filter((entry) => entry.name === name)
   const fits = regex(name)
@@ -138,7 +140,7 @@ function onInterface(machine: Machine, [name, ...more]: readonly TemplateValue[]
 
 const compare = (left: bigint | number | string, right: typeof left) => (left < right ? -1 : left > right ? 1 : 0)
 
-/** Ascending order of two addresses; `size` has large networks first. */
+/** Ascending comparators, by sort key. `size` puts larger networks first. */
 const ORDERS: Readonly<Record<string, (left: NetworkAddress, right: NetworkAddress) => number>> = {
   address: (left, right) =>
     compare(left.network.bits, right.network.bits) || compare(numberOf(left.address), numberOf(right.address)),
@@ -156,7 +158,7 @@ function sorted(entries: readonly NetworkAddress[], selectors: string): readonly
   const orders = selectors.split(',').map((selector) => {
     const name = selector.trim().replace(/^[+-]/, '')
     const order = Object.hasOwn(ORDERS, name) ? ORDERS[name] : undefined
-    if (!order) throw new TemplateProblem(`nothing sorts by "${name}"; known are ${Object.keys(ORDERS).join(', ')}`)
+    if (!order) throw new TemplateProblem(`unknown sort key "${name}" (supported: ${Object.keys(ORDERS).join(', ')})`)
     const sign = selector.trim().startsWith('-') ? -1 : 1
     return (left: NetworkAddress, right: NetworkAddress) => sign * order(left, right)
   })
@@ -169,7 +171,10 @@ function sorted(entries: readonly NetworkAddress[], selectors: string): readonly
   })
 }
 
-/** The test of `include` and `exclude`; several values of flags, networks, RFCs, sizes and types are separated by `|`. */
+/**
+ * Returns the predicate for `include` and `exclude`. Multiple flags, networks, RFCs, sizes or types are separated by
+ * `|`.
+ */
 function matcher(selector: string, value: string): (entry: NetworkAddress) => boolean {
   const values = value.split('|').map((each) => each.trim())
   switch (selector.toLowerCase()) {
@@ -200,7 +205,7 @@ function matcher(selector: string, value: string): (entry: NetworkAddress) => bo
       return ({ network }) => values.some((type) => ['ip', typeOf(network)].includes(type.toLowerCase()))
     default:
       throw new TemplateProblem(
-        `nothing is chosen by "${selector}"; known are address, flag, name, network, port, rfc, size, type`,
+        `unknown selector "${selector}" (supported: address, flag, name, network, port, rfc, size, type)`,
       )
   }
 }
@@ -210,7 +215,7 @@ function regex(pattern: string): (text: string) => boolean {
     return compileRegex(pattern)
   } catch (thrown) {
     if (!(thrown instanceof RegexProblem)) throw thrown
-    throw new TemplateProblem(`"${pattern}" is no regular expression: ${thrown.message}`)
+    throw new TemplateProblem(`"${pattern}" is not a valid regular expression: ${thrown.message}`)
   }
 }
 
@@ -223,9 +228,7 @@ function networkFrom(text: string): IpNetwork {
 function rfcNetworks(rfc: string): readonly IpNetwork[] {
   const found = Object.hasOwn(RFC_NETWORKS, rfc) ? RFC_NETWORKS[rfc] : undefined
   if (!found) {
-    throw new TemplateProblem(
-      `networks of RFC "${rfc}" are not known; known are ${Object.keys(RFC_NETWORKS).join(', ')}`,
-    )
+    throw new TemplateProblem(`unknown RFC "${rfc}" (supported: ${Object.keys(RFC_NETWORKS).join(', ')})`)
   }
   return found
 }
@@ -237,10 +240,10 @@ const LINK_LOCAL = ['169.254.0.0/16', 'fe80::/10'].map(networkFrom)
 const within = (address: string, networks: readonly IpNetwork[]) =>
   networks.some((network) => isWithin(address, network))
 
-/** Bits of an interface's flags on Linux. */
+/** Linux interface flag bits. */
 const IFF = { broadcast: 0x2, pointToPoint: 0x10, multicast: 0x1000 }
 
-/** The system lists only interfaces that are up. */
+/** Predicates for interface and address flags. The OS lists only interfaces that are up. */
 const FLAGS: Readonly<Record<string, (entry: NetworkAddress) => boolean>> = {
   up: () => true,
   down: () => false,
@@ -258,7 +261,7 @@ const FLAGS: Readonly<Record<string, (entry: NetworkAddress) => boolean>> = {
 
 function hasFlag(entry: NetworkAddress, flag: string): boolean {
   const test = Object.hasOwn(FLAGS, flag) ? FLAGS[flag] : undefined
-  if (!test) throw new TemplateProblem(`flag "${flag}" is not known; known are ${Object.keys(FLAGS).join(', ')}`)
+  if (!test) throw new TemplateProblem(`unknown flag "${flag}" (supported: ${Object.keys(FLAGS).join(', ')})`)
   return test(entry)
 }
 
@@ -285,41 +288,46 @@ const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = 
 }
 
 const hostBits = ({ bits, prefixBits }: IpNetwork) => BigInt(bits - prefixBits)
-/** Whether the first address stands for the network itself and the last one is its broadcast address. */
+/** Whether the first and last addresses are reserved as the network and broadcast addresses. */
 const hasEnds = ({ bits, prefixBits }: IpNetwork) => bits === 32 && prefixBits < 31
 const textOf = (value: bigint, { bits }: IpNetwork) => ipText(value, bits) ?? ''
 
 function attribute(entry: NetworkAddress, name: string): string {
   const read = Object.hasOwn(ATTRIBUTES, name.toLowerCase()) ? ATTRIBUTES[name.toLowerCase()] : undefined
   if (!read) {
-    throw new TemplateProblem(`attribute "${name}" is not known; known are ${Object.keys(ATTRIBUTES).join(', ')}`)
+    throw new TemplateProblem(`unknown attribute "${name}" (supported: ${Object.keys(ATTRIBUTES).join(', ')})`)
   }
   return read(entry)
 }
 
 function whole(text: string): number {
-  if (!/^-?\d{1,9}$/.test(text)) throw new TemplateProblem(`"${text}" is not a whole number`)
+  if (!/^-?\d{1,9}$/.test(text)) throw new TemplateProblem(`"${text}" is not an integer`)
   return Number(text)
 }
 
-/** `address` counts from the address, `network` from the ends of its network, `mask` makes the network another size. */
+/**
+ * Implements `math`: `address` adds an offset to the address, `network` offsets from the start or end of the network,
+ * and `mask` changes the prefix length.
+ */
 function calculated(entry: NetworkAddress, selector: string, operation: string): NetworkAddress {
   const { network } = entry
   if (selector === 'mask') {
     const prefixBits = whole(operation)
-    if (prefixBits < 0 || prefixBits > network.bits) throw new TemplateProblem(`there is no mask of ${operation} bits`)
+    if (prefixBits < 0 || prefixBits > network.bits)
+      throw new TemplateProblem(`a mask of ${operation} bits is out of range`)
     const changed = networkOf(numberOf(entry.address), network.bits, prefixBits)
     return { ...entry, address: textOf(changed.first, network), network: changed }
   }
-  if (!/^[+-]\d{1,39}$/.test(operation)) throw new TemplateProblem(`"${operation}" is not such as "+5" or "-5"`)
+  if (!/^[+-]\d{1,39}$/.test(operation))
+    throw new TemplateProblem(`"${operation}" is not an offset such as "+5" or "-5"`)
   const offset = BigInt(operation.replace('+', ''))
   if (selector !== 'address' && selector !== 'network') {
-    throw new TemplateProblem(`nothing is calculated of "${selector}"; known are address, network, mask`)
+    throw new TemplateProblem(`unknown math selector "${selector}" (supported: address, network, mask)`)
   }
   const from = selector === 'address' ? numberOf(entry.address) : offset < 0n ? lastOf(network) + 1n : network.first
   const address = ipText(from + offset, network.bits)
   if (address === undefined || (selector === 'network' && !isWithin(address, network))) {
-    throw new TemplateProblem(`"${operation}" leads from ${entry.address} to no address`)
+    throw new TemplateProblem(`offset "${operation}" from ${entry.address} is out of range`)
   }
   const { value } = ipNumber(address) ?? { value: 0n }
   return { ...entry, address, network: networkOf(value, network.bits, network.prefixBits) }

@@ -1,19 +1,19 @@
 /**
- * Texts with `{{ … }}`, as Consul has them, each replaced by addresses of the machine that reads the text:
- * `{{ GetPrivateInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`.
+ * Expands go-sockaddr templates in address settings, replacing each `{{ … }}` with addresses of this host: `{{
+ * GetPrivateInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`.
  *
- * The grammar is the part of Go's text/template that the documentation of these templates uses: pipelines of functions,
- * parentheses, strings in both quotes, whole numbers. What the functions do: address-functions.ts. Pure.
+ * The grammar is the subset of Go's text/template that the go-sockaddr documentation uses: pipelines, parentheses,
+ * quoted and raw strings, and integers. The functions are in address-functions.ts. No I/O.
  */
 import { callFunction, TemplateProblem, type TemplateValue } from './address-functions.ts'
 import type { Machine } from './files.ts'
 
-/** Longest template, in characters. */
+/** Maximum template length, in characters. */
 export const MAX_TEMPLATE_CHARACTERS = 4096
-/** Deepest nesting of parentheses. */
+/** Maximum nesting depth of parentheses. */
 const MAX_TEMPLATE_DEPTH = 20
 
-/** The text with every `{{ … }}` replaced, or what is wrong with it. */
+/** Expands every `{{ … }}` in the text. Returns the result or an error description. */
 export function expandAddresses(
   text: string,
   machine: Machine,
@@ -21,7 +21,7 @@ export function expandAddresses(
   if (!text.includes('{{')) return { text }
   try {
     if (text.length > MAX_TEMPLATE_CHARACTERS) {
-      throw new TemplateProblem(`it is longer than ${MAX_TEMPLATE_CHARACTERS} characters`)
+      throw new TemplateProblem(`the template is longer than ${MAX_TEMPLATE_CHARACTERS} characters`)
     }
     return { text: new TemplateReader(text, machine).read() }
   } catch (thrown) {
@@ -60,14 +60,16 @@ class TemplateReader {
       this.#at = open + (trims ? 3 : 2)
       this.#advance()
       const value = this.#pipeline()
-      if (this.#token.type !== 'end') throw new TemplateProblem('there is a ")" too many')
+      if (this.#token.type !== 'end') throw new TemplateProblem('unexpected ")"')
       if (typeof value === 'object')
-        throw new TemplateProblem('it ends with addresses; say what of them: | attr "address"')
+        throw new TemplateProblem(
+          'the result is a list of addresses; select an attribute, for example | attr "address"',
+        )
       out += String(value)
     }
   }
 
-  /** Commands joined by `|`; each is given the result of the one before as its last argument. */
+  /** Evaluates commands joined by `|`. Each command receives the previous result as its last argument. */
   #pipeline(): TemplateValue {
     let value = this.#command()
     while (this.#token.type === '|') {
@@ -79,15 +81,15 @@ class TemplateReader {
 
   #command(piped?: TemplateValue): TemplateValue {
     const { name, args } = this.#words()
-    if (name === undefined && args.length === 0) throw new TemplateProblem('a function is missing')
+    if (name === undefined && args.length === 0) throw new TemplateProblem('expected a function')
     const all = piped === undefined ? args : [...args, piped]
     if (name !== undefined) return callFunction(name, this.#machine, all)
     const [only, ...more] = all
-    if (only === undefined || more.length > 0) throw new TemplateProblem('a function is missing')
+    if (only === undefined || more.length > 0) throw new TemplateProblem('expected a function')
     return only
   }
 
-  /** A function's name and its arguments, or one value alone. */
+  /** Parses a function name with its arguments, or a single value. */
   #words(): { readonly name: string | undefined; readonly args: readonly TemplateValue[] } {
     const begin = this.#token
     if (begin.type === 'name') this.#advance()
@@ -103,10 +105,10 @@ class TemplateReader {
   }
 
   #nested(): TemplateValue {
-    if (++this.#depth > MAX_TEMPLATE_DEPTH) throw new TemplateProblem('it is nested too deep')
+    if (++this.#depth > MAX_TEMPLATE_DEPTH) throw new TemplateProblem('parentheses are nested too deeply')
     this.#advance()
     const value = this.#pipeline()
-    if (this.#token.type !== ')') throw new TemplateProblem('a ")" is missing')
+    if (this.#token.type !== ')') throw new TemplateProblem('missing ")"')
     this.#depth--
     return value
   }
@@ -116,7 +118,7 @@ class TemplateReader {
     const match = TOKEN.exec(this.#text)
     if (!match) {
       const rest = this.#text.slice(this.#at).trim()
-      throw new TemplateProblem(rest === '' ? 'a "}}" is missing' : `"${rest.slice(0, 20)}" is not understood`)
+      throw new TemplateProblem(rest === '' ? 'missing "}}"' : `unexpected "${rest.slice(0, 20)}"`)
     }
     this.#at = TOKEN.lastIndex
     const [, end, sign, name, number, quoted, raw] = match
@@ -131,11 +133,13 @@ class TemplateReader {
   }
 }
 
-/** Go's quotes have escapes that JSON has not; patterns need those of JSON only. */
+/** Parses a quoted string as JSON. Go supports more escapes, but patterns do not need them. */
 function unquoted(text: string): string {
   try {
     return String(JSON.parse(text))
   } catch {
-    throw new TemplateProblem(`${text} has an escape that is not known; in \`…\` a "\\" stands for itself`)
+    throw new TemplateProblem(
+      `${text} contains an unknown escape sequence; use a raw string (\`…\`) for a literal "\\"`,
+    )
   }
 }

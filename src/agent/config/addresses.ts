@@ -1,19 +1,19 @@
 /**
- * Addresses in the configuration: IPs, with brackets or not, what `{{ … }}` makes of this machine's, and Unix sockets.
+ * Resolves address settings: IP addresses with or without brackets, `{{ … }}` templates, and Unix sockets.
  */
 import { isIP } from 'node:net'
 import { expandAddresses } from './address-template.ts'
 import type { Machine } from './files.ts'
 import { isSpecial, isWithin, parseNetwork } from './ip-networks.ts'
 
-/** Addresses, or what is wrong with the text. */
+/** The resolved addresses, or an error description. */
 export type ResolvedAddresses = { readonly addresses: readonly string[] } | { readonly problem: string }
 
-/** What an address of a Unix socket begins with. */
+/** Prefix of a Unix socket address. */
 export const UNIX_PREFIX = 'unix://'
 
 /**
- * Resolves addresses that are separated by blanks.
+ * Resolves a space-separated list of addresses.
  *
  * @param sockets - whether `unix:///path` is allowed
  */
@@ -21,7 +21,7 @@ export function resolveAddresses(text: string, machine: Machine, sockets = false
   const expanded = expandAddresses(text, machine)
   if ('problem' in expanded) return expanded
   const words = expanded.text.split(/\s+/).filter((word) => word !== '')
-  if (words.length === 0) return { problem: `no address of this machine fits "${text.trim()}"` }
+  if (words.length === 0) return { problem: `no address of this host matches "${text.trim()}"` }
   const addresses: string[] = []
   for (const word of words) {
     const bare = /^\[(.*)\]$/.exec(word)?.[1] ?? word
@@ -49,8 +49,8 @@ export function resolveAddress(
 }
 
 /**
- * The address by which others reach a server that listens on all of its machine's, as Consul chooses it: the first private
- * IPv4 address; for `::` the first public IPv6 address, else a private one. Loopback where there is none.
+ * Chooses the advertise address of a server bound to a wildcard address, as Consul does: the first private IPv4 address
+ * or, for `::`, the first public IPv6 address and then a private one. Falls back to loopback.
  */
 export function ownAddress(bindAddress: '0.0.0.0' | '::', machine: Machine): string {
   const reachable = machine.addresses().filter(({ internal, address }) => !internal && !isLinkLocal(address))

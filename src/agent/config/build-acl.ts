@@ -1,10 +1,11 @@
 /**
- * Access control from the merged tree. A key of the `acl` section wins over the old one that says the same.
+ * Builds the ACL configuration from the merged tree. A key in the `acl` section takes precedence over its legacy
+ * equivalent.
  */
 import type { TreeReader } from './read.ts'
 import type { AclConfig } from './runtime.ts'
 
-/** Builds the settings of access control; keys of Consul's older versions count where the new ones are not set. */
+/** Builds the ACL settings, falling back to Consul's legacy keys if the current keys are unset. */
 export function buildAcl(reader: TreeReader): AclConfig {
   const named = (key: string, old: string) => (!reader.has(`acl.${key}`) && reader.has(old) ? old : `acl.${key}`)
   const intentionPolicy = reader.string('default_intention_policy')
@@ -19,7 +20,7 @@ export function buildAcl(reader: TreeReader): AclConfig {
     ),
     enableTokenReplication: reader.bool(
       named('enable_token_replication', 'enable_acl_replication'),
-      // Before the `acl` section, the token alone turned replication on.
+      // In the legacy configuration, setting the token alone enabled replication.
       reader.text('acl_replication_token') !== '',
     ),
     enableTokenPersistence: reader.bool('acl.enable_token_persistence'),

@@ -1,6 +1,6 @@
 /**
- * `connect.ca_provider` and `connect.ca_config`: what the certificate authority of a federation begins with. Once there is
- * one, `connect ca set-config` changes it.
+ * Builds the initial mesh CA configuration of a federation from `connect.ca_provider` and `connect.ca_config`. Once the
+ * CA exists, use `connect ca set-config` to change it.
  */
 import { messageOf } from '#base'
 import { checkConfiguration, DEFAULT_CONFIGURATION } from '#ca'
@@ -8,21 +8,27 @@ import { CAConfiguration } from '#codec'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 
-/** Consul's name for what makes the trust domain. It is no part of an authority's configuration, which can change. */
+/**
+ * Matches Consul's `cluster_id` key, which determines the trust domain. It is immutable, so it is not part of the CA
+ * configuration.
+ */
 const isClusterId = (name: string): boolean => /^cluster_?id$/i.test(name)
-/** It stands in the names of certificates, as the first part of a DNS name. */
+/** The cluster ID is the first label of a DNS name in certificates. */
 const CLUSTER_ID = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/i
 
-/** `cluster_id` in `connect.ca_config`: names the trust domain of a new federation. Empty: a random one. */
+/**
+ * Returns `cluster_id` from `connect.ca_config`, which names the trust domain of a new federation. Empty means a random
+ * ID.
+ */
 export function buildClusterId(reader: TreeReader, problems: ConfigProblems): string {
   const [, given = ''] = Object.entries(reader.get('connect.ca_config') ?? {}).find(([name]) => isClusterId(name)) ?? []
   if (given === '' || (typeof given === 'string' && CLUSTER_ID.test(given))) return given
-  const [key, problem] = ['connect.ca_config', '"cluster_id" is no name of letters, digits and hyphens']
+  const [key, problem] = ['connect.ca_config', '"cluster_id" may contain only letters, digits and hyphens']
   problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
   return ''
 }
 
-/** Builds what the certificate authority begins with; what is wrong with it goes to `problems`. */
+/** Builds the initial CA configuration. Errors are added to `problems`. */
 export function buildAuthority(reader: TreeReader, problems: ConfigProblems): CAConfiguration {
   const provider = reader.text('connect.ca_provider')
   const given = reader.get('connect.ca_config')
@@ -34,7 +40,7 @@ export function buildAuthority(reader: TreeReader, problems: ConfigProblems): CA
   const config: Record<string, string | number | boolean> = {}
   for (const [name, value] of Object.entries(given ?? {})) {
     if (isClusterId(name)) continue
-    if (typeof value === 'object') refuse(`"${name.slice(0, 80)}" is no text, number or true or false`)
+    if (typeof value === 'object') refuse(`"${name.slice(0, 80)}" must be a string, number or boolean`)
     else config[name] = value
   }
   const configuration = CAConfiguration.of({ Provider: provider, Config: config })

@@ -1,5 +1,5 @@
 /**
- * Addresses, ports, gossip, DNS and limits from the merged tree.
+ * Builds the address, port, gossip, DNS and limit settings from the merged tree.
  */
 import { expandAddresses } from './address-template.ts'
 import { overlap, ownAddress, resolveAddress, resolveAddresses } from './addresses.ts'
@@ -29,23 +29,23 @@ const PORT_KEYS: Readonly<Record<PortName, string>> = {
 
 const PORT_NAMES: readonly PortName[] = ['http', 'https', 'dns', 'grpc', 'grpcTls', 'server', 'serfLan', 'serfWan']
 
-/** Where a server opens gRPC by itself: plain with -dev alone. */
+/** Default gRPC ports. The plaintext port is opened by default only with -dev. */
 const GRPC_PORT = 8502
 const GRPC_TLS_PORT = 8503
 
-/** The port numbers, and which of them open by themselves although a server can do without them. */
+/** The port numbers, and the ports that are opened by default but that the server can run without. */
 export interface PortChoice {
   readonly ports: PortsConfig
   readonly optionalPorts: readonly PortName[]
 }
 
-/** Builds the port numbers; what is no port goes to `problems`. */
+/** Builds the port numbers. Invalid values are added to `problems`. */
 export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigProblems): PortChoice {
   const port = (name: PortName) => {
     const path = `ports.${PORT_KEYS[name]}`
     const value = reader.number(path)
     if (value < -1 || value > 65535) {
-      const problem = `${value} is no port; -1 is off, 0 any free one, else 1 to 65535`
+      const problem = `${value} is not a valid port; use 1 to 65535, 0 for any free port, or -1 to disable`
       problems.add(configError('CONFIG_INVALID_VALUE', { key: path, place: reader.place(path), problem }))
     }
     return value
@@ -66,14 +66,15 @@ export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigPro
     reader.number('ports.grpc'),
     reader.number('ports.grpc_tls'),
   ])
-  // Who has given the number to another port goes on as before.
+  // Disable a default gRPC port if its number is configured for another listener, so that such configurations keep
+  // working.
   const gRPC = (name: 'grpc' | 'grpcTls', byDefault: number) =>
     !optionalPorts.includes(name) ? port(name) : taken.has(byDefault) ? -1 : byDefault
   const ports = { ...chosen, grpc: gRPC('grpc', dev ? GRPC_PORT : -1), grpcTls: gRPC('grpcTls', GRPC_TLS_PORT) }
   return { ports, optionalPorts }
 }
 
-/** Two listeners on one port of overlapping addresses are an error that names both keys. */
+/** Reports an error, naming both keys, if two listeners use the same port on overlapping addresses. */
 export function checkPortsDiffer(
   ports: PortsConfig,
   listen: ListenAddresses,
@@ -86,13 +87,13 @@ export function checkPortsDiffer(
       const meet = [listen[left]].flat().some((one) => [listen[right]].flat().some((other) => overlap(one, other)))
       if (!meet) continue
       const path = `ports.${PORT_KEYS[right]}`
-      const problem = `port ${ports[right]} is already that of "ports.${PORT_KEYS[left]}"`
+      const problem = `port ${ports[right]} is already used by "ports.${PORT_KEYS[left]}"`
       problems.add(configError('CONFIG_INVALID_VALUE', { key: path, place: reader.place(path), problem }))
     }
   }
 }
 
-/** The addresses that a server listens at, and those that it gives to others. */
+/** A server's bind, listen and advertise addresses. */
 export interface Addresses {
   readonly bindAddress: string
   readonly advertiseAddress: string
@@ -100,7 +101,7 @@ export interface Addresses {
   readonly listen: ListenAddresses
 }
 
-/** Builds the addresses, with templates resolved on this machine; what is no address goes to `problems`. */
+/** Builds the addresses, expanding templates on this host. Invalid values are added to `problems`. */
 export function buildAddresses(reader: TreeReader, machine: Machine, problems: ConfigProblems): Addresses {
   const one = (path: string, otherwise = ''): string => {
     const text = reader.text(path)
@@ -143,12 +144,12 @@ export function buildAddresses(reader: TreeReader, machine: Machine, problems: C
   }
 }
 
-/** Names the cloud provider that an entry asks for addresses; undefined for one that is an address itself. */
+/** Returns the provider of a cloud auto-join entry, or undefined for a plain address. */
 export function cloudProviderOf(entry: string): string | undefined {
   return /(?:^|\s)provider="?([\w-]*)/.exec(entry)?.[1]
 }
 
-/** Addresses to join, each of which may be a template that gives one or several. Entries of cloud providers are left out. */
+/** Builds a list of join addresses. A template may expand to several addresses. Cloud auto-join entries are skipped. */
 export function buildJoinAddresses(
   key: string,
   { reader, machine, problems }: { reader: TreeReader; machine: Machine; problems: ConfigProblems },
@@ -156,7 +157,7 @@ export function buildJoinAddresses(
   return reader.strings(key).flatMap((entry) => {
     if (cloudProviderOf(entry) !== undefined) return []
     const expanded = expandAddresses(entry, machine)
-    // An entry without a template stays as it was written.
+    // An entry without a template is not split.
     if ('text' in expanded) return expanded.text === entry ? [entry] : expanded.text.split(/\s+/).filter(Boolean)
     const { problem } = expanded
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
@@ -164,7 +165,7 @@ export function buildJoinAddresses(
   })
 }
 
-/** Builds who may use the Unix sockets of the HTTP API; what is wrong goes to `problems`. */
+/** Builds the owner and permissions of the HTTP API's Unix sockets. Errors are added to `problems`. */
 export function buildUnixSockets(reader: TreeReader, problems: ConfigProblems): UnixSocketsConfig {
   const number = (path: string, digits: RegExp, wanted: string, base: 8 | 10): number | undefined => {
     const text = reader.text(path)
@@ -175,8 +176,8 @@ export function buildUnixSockets(reader: TreeReader, problems: ConfigProblems): 
   }
   return {
     user: reader.text('unix_sockets.user') || undefined,
-    groupId: number('unix_sockets.group', /^\d{1,9}$/, 'the number of a group', 10),
-    mode: number('unix_sockets.mode', /^0?[0-7]{3}$/, 'permission bits such as "0660"', 8),
+    groupId: number('unix_sockets.group', /^\d{1,9}$/, 'a numeric group ID', 10),
+    mode: number('unix_sockets.mode', /^0?[0-7]{3}$/, 'an octal mode such as "0660"', 8),
   }
 }
 

@@ -1,14 +1,15 @@
 /**
- * The store's settings: which engine, and how etcd is reached or run; and which of them contradict each other.
+ * Builds and validates the store settings: the storage engine, and how to connect to an external etcd or run a managed
+ * etcd.
  */
 import { isIP } from 'node:net'
 import type { TreeReader } from './read.ts'
 import type { StoreConfig } from './runtime.ts'
 
-/** What is wrong with the store's settings, as (setting, reason). */
+/** Callback that reports an invalid store setting. */
 export type StoreProblem = (setting: string, reason: string) => void
 
-/** Builds which store keeps the data: SQLite, an etcd that the user runs, or a member of etcd beside the server. */
+/** Selects the store: SQLite, an external etcd, or a managed etcd member next to the server. */
 export function buildStore(reader: TreeReader, datacenter: string, dev: boolean): StoreConfig {
   const text = (key: string) => reader.text(`store.etcd.${key}`)
   const endpoints = reader.strings('store.etcd.endpoints')
@@ -34,7 +35,7 @@ export function buildStore(reader: TreeReader, datacenter: string, dev: boolean)
   return engine === 'etcd' ? member : { kind: 'sqlite', chosen, member }
 }
 
-/** A server that has addresses to join, and no number of servers to expect, is added later: it only joins. */
+/** A server with join addresses but no `bootstrap_expect` joins an existing cluster and never bootstraps one. */
 function bootstrapServersOf(reader: TreeReader): number {
   const expect = reader.number('bootstrap_expect', reader.bool('bootstrap') ? 1 : 0)
   const told = ['retry_join', 'start_join'].some((key) => reader.strings(key).length > 0)
@@ -42,9 +43,9 @@ function bootstrapServersOf(reader: TreeReader): number {
 }
 
 /**
- * Finds settings of the store that contradict each other, and tells them to `problem`.
+ * Reports invalid or conflicting store settings to `problem`.
  *
- * @param expect - `bootstrap_expect` as it was given
+ * @param expect - the configured value of `bootstrap_expect`
  */
 export function validateStore(reader: TreeReader, dev: boolean, expect: number, problem: StoreProblem): void {
   const engine = reader.string('store.engine')
@@ -54,12 +55,13 @@ export function validateStore(reader: TreeReader, dev: boolean, expect: number, 
   }
   const endpoints = reader.strings('store.etcd.endpoints')
   if (engine === 'sqlite' && (endpoints.length > 0 || expect > 1)) {
-    problem('store.engine', 'sqlite keeps the data of one server: several share an etcd')
+    problem('store.engine', 'sqlite supports only a single server; multiple servers require etcd')
   }
-  if (dev && (engine === 'etcd' || endpoints.length > 0)) problem('store.engine', 'with -dev the data is in memory')
+  if (dev && (engine === 'etcd' || endpoints.length > 0))
+    problem('store.engine', '-dev keeps its data in memory and cannot use etcd')
   for (const endpoint of endpoints) {
     if (isEndpoint(endpoint)) continue
-    problem('store.etcd.endpoints', `"${withoutSecrets(endpoint)}" is no URL such as "https://10.0.0.1:2379"`)
+    problem('store.etcd.endpoints', `"${withoutSecrets(endpoint)}" is not a URL such as "https://10.0.0.1:2379"`)
   }
   validateFiles(reader, endpoints, problem)
   const prefix = reader.string('store.etcd.prefix')
@@ -69,22 +71,25 @@ export function validateStore(reader: TreeReader, dev: boolean, expect: number, 
   validateOwn(reader, problem)
 }
 
-/** Certificates for a named etcd; an own member has those of the server port. */
+/** Validates the TLS files for an external etcd. A managed etcd uses the server's RPC certificates. */
 function validateFiles(reader: TreeReader, endpoints: readonly string[], problem: StoreProblem): void {
   const given = ['ca_file', 'cert_file', 'key_file', 'server_name'].filter(
     (key) => reader.text(`store.etcd.${key}`) !== '',
   )
   const [first] = given
   if (given.includes('cert_file') !== given.includes('key_file')) {
-    problem('store.etcd.cert_file', 'certificate and key belong together')
+    problem('store.etcd.cert_file', 'cert_file and key_file must be set together')
   }
   const plain = endpoints.filter((each) => each.startsWith('http:')).length
   if (plain > 0 && plain < endpoints.length) {
-    problem('store.etcd.endpoints', 'they begin all with "https:" or all with "http:"')
+    problem('store.etcd.endpoints', 'all endpoints must use the same scheme, either "https:" or "http:"')
   } else if (plain > 0 && first !== undefined) {
-    problem(`store.etcd.${first}`, 'certificates are used with "https:" only')
+    problem(`store.etcd.${first}`, 'certificates require "https:" endpoints')
   } else if (endpoints.length === 0 && first !== undefined) {
-    problem(`store.etcd.${first}`, 'it is for a named etcd (store.etcd.endpoints); an own one uses tls.internal_rpc')
+    problem(
+      `store.etcd.${first}`,
+      'this setting applies only to an external etcd (store.etcd.endpoints); the managed etcd uses tls.internal_rpc',
+    )
   }
 }
 
@@ -92,14 +97,14 @@ function validateOwn(reader: TreeReader, problem: StoreProblem): void {
   const portOf = (key: string) => reader.number(`store.etcd.${key}`)
   const ports = { client_port: portOf('client_port'), peer_port: portOf('peer_port') }
   for (const [key, port] of Object.entries(ports)) {
-    if (port < 1 || port > 65_535) problem(`store.etcd.${key}`, `${port} is no port`)
+    if (port < 1 || port > 65_535) problem(`store.etcd.${key}`, `${port} is not a valid port`)
   }
   if (ports.client_port === ports.peer_port) {
-    problem('store.etcd.peer_port', `${ports.peer_port} is the client_port as well`)
+    problem('store.etcd.peer_port', `${ports.peer_port} is also the client_port`)
   }
   const host = reader.text('store.etcd.advertise_host')
   if (host !== '' && isIP(host) === 0 && !/^[a-z\d]([a-z\d.-]{0,251}[a-z\d])?$/i.test(host)) {
-    problem('store.etcd.advertise_host', `"${host}" is neither an address nor a DNS name`)
+    problem('store.etcd.advertise_host', `"${host}" is neither an IP address nor a DNS name`)
   }
 }
 
@@ -109,7 +114,10 @@ function isEndpoint(text: string): boolean {
   return url.pathname === '/' && url.search === '' && url.username === ''
 }
 
-/** Returns an endpoint without what stands between its scheme and its last @: a password may have any character. */
+/**
+ * Removes credentials from an endpoint. Strips everything up to the last @, because a password may contain any
+ * character.
+ */
 function withoutSecrets(endpoint: string): string {
   return endpoint.replace(/^([a-z]+:\/\/)?.*@/is, '$1')
 }

@@ -1,6 +1,6 @@
 /**
- * TLS settings per interface: the interface's own, else `tls.defaults`, else the old keys of the top level; and their
- * rules.
+ * Builds and validates the TLS settings of each interface. An interface's own keys take precedence over `tls.defaults`,
+ * and those over the legacy top-level keys.
  */
 import { CIPHER_SUITES } from '#net'
 import type { TreeReader } from './read.ts'
@@ -8,9 +8,9 @@ import type { RuntimeConfig, TlsConfig, TlsInterfaceConfig } from './runtime.ts'
 
 const OLD_MIN_VERSIONS: Readonly<Record<string, string>> = { tls12: 'TLSv1_2', tls13: 'TLSv1_3' }
 
-/** Values of `tls_min_version` for versions that are not spoken: they count as TLS 1.2. */
+/** Values of `tls_min_version` for unsupported TLS versions. They are treated as TLS 1.2. */
 export const RETIRED_VERSIONS: readonly string[] = ['TLSv1_0', 'TLSv1_1', 'tls10', 'tls11']
-/** Values of `tls_min_version` that are taken, in both spellings. */
+/** Accepted values of `tls_min_version`, in the current and legacy spellings. */
 export const MIN_VERSIONS: readonly string[] = [
   ...['TLSv1_2', 'TLSv1_3', 'TLS_AUTO', 'tls12', 'tls13', ''],
   ...RETIRED_VERSIONS,
@@ -39,7 +39,7 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
     verifyIncoming:
       flag('verify_incoming') ||
       (oldVerifyIncoming !== undefined && !reader.has(`tls.${name}.verify_incoming`) && reader.bool(oldVerifyIncoming)),
-    // Checking the name of a server implies that its certificate is checked.
+    // Hostname verification implies certificate verification.
     verifyOutgoing: flag('verify_outgoing') || verifyServerHostname,
     verifyServerHostname,
     minVersion: (OLD_MIN_VERSIONS[version] ?? version) === 'TLSv1_3' ? 'TLSv1.3' : 'TLSv1.2',
@@ -47,7 +47,10 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
   }
 }
 
-/** One of the two keys that name the CAs. They are inherited as a pair, or a general file would hide an own directory. */
+/**
+ * Returns `ca_file` or `ca_path`. The two are inherited as a pair, so that an inherited file cannot override an
+ * interface's own directory.
+ */
 function authority(reader: TreeReader, name: string, key: string, other: string): string {
   for (const level of [`tls.${name}.`, 'tls.defaults.']) {
     const own = reader.string(level + key)
@@ -56,7 +59,7 @@ function authority(reader: TreeReader, name: string, key: string, other: string)
   return reader.text(key)
 }
 
-/** The names in a value of `tls_cipher_suites`. */
+/** Splits the value of `tls_cipher_suites` into names. */
 function cipherSuitesOf(list: string): string[] {
   return list
     .split(',')
@@ -72,36 +75,36 @@ interface Faults {
   warn(line: string): void
 }
 
-/** Checks cipher suites, and that there is a CA where certificates are verified. */
+/** Validates the cipher suites, and that a CA is configured wherever certificates are verified. */
 export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader: TreeReader, faults: Faults): void {
   for (const key of ['tls_cipher_suites', ...INTERFACES.map((name) => `tls.${name}.tls_cipher_suites`)]) {
     for (const suite of cipherSuitesOf(reader.text(key))) {
       if (Object.hasOwn(CIPHER_SUITES, suite)) continue
       const known = Object.keys(CIPHER_SUITES).join(', ')
-      faults.invalid(key, `"${suite.slice(0, 80)}" is no cipher suite of TLS 1.2 that is known: ${known}`)
+      faults.invalid(key, `"${suite.slice(0, 80)}" is not a supported TLS 1.2 cipher suite (supported: ${known})`)
     }
   }
   const served = [
     ['internal_rpc', tls.internalRpc] as const,
     ...(ports.https < 0 ? [] : [['https', tls.https] as const]),
-    // A port that is open by default only refuses everybody then.
+    // A port that is merely open by default is not an error. Without a CA, it rejects all clients.
     ...(ports.grpcTls < 0 || optionalPorts.includes('grpcTls') ? [] : [['grpc', tls.grpc] as const]),
   ]
-  // Without a CA of our own the runtime would trust every public one.
+  // Without a configured CA, Node would trust every public CA.
   for (const [name, { verifyIncoming, caFile, caPath }] of served) {
     if (!verifyIncoming || caFile !== '' || caPath !== '') continue
-    faults.conflict(`"tls.${name}.verify_incoming"`, `there is no CA to verify by: set "tls.${name}.ca_file"`)
+    faults.conflict(`"tls.${name}.verify_incoming"`, `verification requires a CA: set "tls.${name}.ca_file"`)
   }
   validateOutgoing(tls.internalRpc, faults)
 }
 
-/** Other servers are called with TLS only where there are a CA, a certificate and its key. */
+/** Outgoing RPC uses TLS only if a CA, a certificate and its key are all configured. */
 function validateOutgoing(rpc: TlsInterfaceConfig, faults: Faults): void {
   if (!rpc.verifyOutgoing) return
   const key = `"tls.internal_rpc.${rpc.verifyServerHostname ? 'verify_server_hostname' : 'verify_outgoing'}"`
   if (rpc.caFile === '' && rpc.caPath === '') {
-    faults.conflict(key, 'there is no CA to verify by: set "tls.internal_rpc.ca_file"')
+    faults.conflict(key, 'verification requires a CA: set "tls.internal_rpc.ca_file"')
   } else if (rpc.certFile === '' || rpc.keyFile === '') {
-    faults.warn(`${key} has no effect without "cert_file" and "key_file": other servers are called without TLS`)
+    faults.warn(`${key} has no effect without "cert_file" and "key_file": connections to other servers do not use TLS`)
   }
 }

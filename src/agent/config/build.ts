@@ -1,5 +1,6 @@
 /**
- * The merged tree → RuntimeConfig: defaults, units, derived values. Rules between keys are validate.ts.
+ * Converts the merged tree to a `RuntimeConfig`, applying defaults, units and derived values. validate.ts checks the
+ * rules between keys.
  */
 import { parseLogLevel } from '#base'
 import { buildAcl } from './build-acl.ts'
@@ -33,7 +34,10 @@ export interface BuildInput {
   readonly problems: ConfigProblems
 }
 
-/** Builds the configuration; values that are wrong go to `problems`, so the result counts only when there are none. */
+/**
+ * Builds the runtime configuration. Invalid values are added to `problems`, and the result is valid only if there are
+ * none.
+ */
 export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput): RuntimeConfig {
   const datacenter = reader.text('datacenter').toLowerCase()
   const primaryDatacenter = (reader.string('primary_datacenter') ?? reader.text('acl_datacenter')).toLowerCase()
@@ -101,7 +105,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
     primaryGateways: joinAddresses('primary_gateways'),
     autoEncrypt: { allowTls },
     connect: {
-      // Certificates of client agents are signed by the mesh's authority.
+      // auto_encrypt needs the mesh CA, which signs the certificates of client agents.
       enabled: allowTls || reader.bool('connect.enabled'),
       enableMeshGatewayWanFederation: reader.bool('connect.enable_mesh_gateway_wan_federation'),
       authority: buildAuthority(reader, problems),

@@ -1,8 +1,8 @@
 /**
- * A parsed file → a tree with canonical keys whose values have the kinds of the key table.
+ * Decodes a parsed configuration file into a tree with canonical key names and values of the types in the key table.
  *
- * Here unknown keys and wrong types are found and warnings for unused keys made, each with file and line. Merging and
- * meaning come later (merge.ts, build.ts).
+ * This step reports unknown keys and wrong types, and warns about unused keys, each with file and line. Merging and
+ * interpretation follow in merge.ts and build.ts.
  */
 import { parseDuration } from '#base'
 import { ConfigProblems, configError } from './errors.ts'
@@ -11,10 +11,10 @@ import { type ConfigKind, findKey, type KeySpec, type KeyTable, nearestKey } fro
 import { entriesOf, type TextObject, type TextValue } from './text.ts'
 import { setPlace, type Tree, type TreeValue } from './tree.ts'
 
-/** Deepest nesting in free-form values (`any`), for example options of a proxy. */
+/** Maximum nesting depth of free-form values (`any`), such as a proxy's options. */
 const MAX_ANY_DEPTH = 50
 
-/** Paths of services and checks, and of what is in them. */
+/** Matches the paths of service and check definitions and their nested keys. */
 const DEFINITION = /^(services?|checks?)\b/
 
 export interface DecodeContext {
@@ -26,7 +26,7 @@ export interface DecodeContext {
 const EXPECTED: Readonly<Record<ConfigKind, string>> = {
   string: 'a string',
   bool: 'true or false',
-  int: 'a whole number',
+  int: 'an integer',
   float: 'a number',
   duration: 'a duration such as "30s"',
   strings: 'a list of strings',
@@ -39,7 +39,10 @@ const EXPECTED: Readonly<Record<ConfigKind, string>> = {
   any: 'any value',
 }
 
-/** Decodes an object against a table. Faults go to `context.problems`; what is left is usable. */
+/**
+ * Decodes an object against a key table. Errors are added to `context.problems`, and the remaining keys are still
+ * returned.
+ */
 export function decodeTree(source: TextObject, table: KeyTable, context: DecodeContext, path = ''): Tree {
   const tree: Tree = {}
   const earlierPlaces = new Map<string, string>()
@@ -54,16 +57,16 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
       if (!isReplaced) context.problems.add(configError('CONFIG_UNKNOWN_KEY', { key: fullKey, place, nearest }))
       continue
     }
-    // Two checks or services are two things, of which no third may be made.
+    // Repeated checks or services are separate definitions and must not be merged.
     const merges = spec.kind === 'object' && !DEFINITION.test(fullKey)
     const earlier = earlierPlaces.get(name)
     earlierPlaces.set(name, place)
     if (earlier !== undefined) {
-      const outcome = merges ? 'the two are merged' : 'only the second counts'
+      const outcome = merges ? 'the two are merged' : 'only the second is used'
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // A fault in a section that JSON itself would drop stops no server.
+    // In a duplicate section that a JSON parser would discard, errors are only warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)
@@ -74,7 +77,7 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
   return tree
 }
 
-/** The value of a known key; undefined, and a problem, when it is of another kind. */
+/** Decodes the value of a known key. On a type mismatch, adds a problem and returns undefined. */
 function decodeKey(
   value: TextValue,
   spec: KeySpec,
@@ -85,23 +88,28 @@ function decodeKey(
   if (spec.status === 'known' && value !== spec.always?.value) noteUnused(key, place, spec, context)
   const decoded = decodeValue(value, spec, { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) }, key)
   if (decoded !== undefined) return decoded
-  // A token of digits without quotes is a number.
+  // An unquoted all-digit token parses as a number. Do not print it.
   const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : nameOf(value)
   context.problems.add(configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
   return undefined
 }
 
-/** Warns that a key has no effect; it is an error where something would stay open that the key should restrict. */
+/** Warns that a key has no effect. If ignoring the key would drop a security restriction, reports an error instead. */
 function noteUnused(key: string, place: string, { always }: KeySpec, { problems, warnings }: DecodeContext): void {
   if (always?.refused !== undefined) {
-    problems.add(configError('CONFIG_INVALID_VALUE', { key, place, problem: `Hanse cannot do it: ${always.refused}` }))
+    problems.add(
+      configError('CONFIG_INVALID_VALUE', { key, place, problem: `not supported by Hanse: ${always.refused}` }),
+    )
   } else {
-    const why = always === undefined ? 'Hanse does not use it' : `Hanse does always as with ${always.value}`
-    warnings.push(`Key "${key}" at ${place} has no effect: Consul knows it, ${why}`)
+    const why =
+      always === undefined
+        ? 'it is a Consul setting that Hanse ignores'
+        : `Hanse always behaves as if it were ${always.value}`
+    warnings.push(`Key "${key}" at ${place} has no effect: ${why}`)
   }
 }
 
-/** The value in the kind of its key; undefined when it is of another. */
+/** Decodes a value as the key's type. Returns undefined on a type mismatch. */
 function decodeValue(value: TextValue, spec: KeySpec, context: DecodeContext, path: string): TreeValue | undefined {
   switch (spec.kind) {
     case 'string':
@@ -145,7 +153,7 @@ function isObject(value: TextValue): value is TextObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** An object, or a list of one, which HCL writers make of a block. */
+/** Accepts an object or a one-element list, which is how HCL tools often encode a block. */
 function oneObject(value: TextValue): TextObject | undefined {
   const only = Array.isArray(value) && value.length === 1 ? value[0] : value
   return only !== undefined && isObject(only) ? only : undefined
@@ -172,7 +180,10 @@ function mapOf(value: TextValue, decode: (item: TextValue) => TreeValue | undefi
   return out
 }
 
-/** Free-form values: `null` members are left out; undefined for one nested too deep or with a key `__proto__`. */
+/**
+ * Decodes a free-form value, omitting `null` members. Returns undefined if it is nested too deeply or has a `__proto__`
+ * key.
+ */
 function plain(value: Exclude<TextValue, null>, depth: number): TreeValue | undefined {
   if (depth > MAX_ANY_DEPTH) return undefined
   if (typeof value !== 'object') return value

@@ -1,8 +1,8 @@
 /**
- * Service and check definitions of files → bodies as the agent's API takes them.
+ * Converts service and check definitions from configuration files to the request bodies of the agent API.
  *
- * A definition from a file and one from `/v1/agent/service/register` so take the same path from here on. Key names
- * become Consul's JSON names; what belongs to the user (`meta`, headers, options of a proxy) keeps its keys.
+ * Definitions from files and from `/v1/agent/service/register` then share one code path. Keys are renamed to Consul's
+ * JSON names, except user-defined keys (`meta`, headers, proxy options).
  */
 
 import { type ConfigProblems, configError } from './errors.ts'
@@ -10,7 +10,7 @@ import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
 import { placeOf, type Tree, type TreeValue } from './tree.ts'
 
-/** A value in the definition of a service or check, as JSON has it. */
+/** A JSON value in a service or check definition. */
 export type DefinitionValue =
   | string
   | number
@@ -18,7 +18,7 @@ export type DefinitionValue =
   | DefinitionValue[]
   | { readonly [key: string]: DefinitionValue }
 
-/** JSON body of `/v1/agent/service/register`: `Name` is there, `Port` is 0 to 65535. */
+/** JSON body of `/v1/agent/service/register`. `Name` is set and `Port` is between 0 and 65535. */
 export interface ServiceDefinitionBody {
   readonly [key: string]: DefinitionValue
 }
@@ -27,12 +27,12 @@ export type CheckDefinitionBody = ServiceDefinitionBody
 
 const places = new WeakMap<object, string>()
 
-/** Where a definition begins, `server.hcl:3`. */
+/** Returns the source position of a definition, such as `server.hcl:3`. */
 export function placeOfDefinition(definition: ServiceDefinitionBody | CheckDefinitionBody): string {
   return places.get(definition) ?? 'its default'
 }
 
-/** Words of a key that are not simply capitalised. */
+/** Key segments with special capitalization. */
 const WORDS: Readonly<Record<string, string>> = {
   id: 'ID',
   http: 'HTTP',
@@ -45,7 +45,7 @@ const WORDS: Readonly<Record<string, string>> = {
   h2ping: 'H2PING',
   json: 'JSON',
 }
-/** Keys that the bodies do not have, or have under another name. */
+/** Keys that request bodies omit or name differently. */
 const RENAMED: Readonly<Record<string, string | undefined>> = {
   namespace: undefined,
   partition: undefined,
@@ -54,7 +54,7 @@ const RENAMED: Readonly<Record<string, string | undefined>> = {
   destination_partition: 'DestinationPartition',
 }
 
-/** `tls_server_name` → `TLSServerName`; undefined for keys that a body cannot have. */
+/** Converts `tls_server_name` to `TLSServerName`. Returns undefined for keys that request bodies do not have. */
 export function bodyKey(key: string): string | undefined {
   if (Object.hasOwn(RENAMED, key)) return RENAMED[key]
   return key
@@ -63,24 +63,27 @@ export function bodyKey(key: string): string | undefined {
     .join('')
 }
 
-/** Keys that say what a check does. One without any of them would be refused for a missing `ttl`, which misleads. */
+/**
+ * Keys that determine a check's type. A check with none of them would be rejected with a misleading error about a
+ * missing `ttl`.
+ */
 const CHECK_KINDS: readonly string[] = [
   ...['http', 'tcp', 'udp', 'grpc', 'h2ping', 'args', 'script_args', 'os_service', 'ttl'],
   ...['alias_service', 'alias_node', 'docker_container_id'],
 ]
 
-/** Takes out checks that have only `script`, a key of older versions of Consul, and says what replaces it. */
+/** Removes checks that use only Consul's legacy `script` key, and reports the replacement. */
 function withoutScripts(checks: readonly Tree[], problems: ConfigProblems): Tree[] {
   return checks.filter((check) => {
     if (check['script'] === undefined || CHECK_KINDS.some((kind) => check[kind] !== undefined)) return true
-    const problem = 'it is not supported any more: use args, such as ["/usr/local/bin/check-web"]'
+    const problem = 'this key is no longer supported: use args, such as ["/usr/local/bin/check-web"]'
     const place = placeOf(check, 'script')
     problems.add(configError('CONFIG_INVALID_VALUE', { key: 'check.script', place, problem }))
     return false
   })
 }
 
-/** A service, and the sidecar in it, without checks that have only `script`. */
+/** Removes legacy `script` checks from a service and its sidecar. */
 function withUsableChecks(service: Tree, problems: ConfigProblems): Tree {
   const { check, checks, connect } = service
   const out = { ...service }
@@ -94,17 +97,17 @@ function withUsableChecks(service: Tree, problems: ConfigProblems): Tree {
 
 const isTree = (value: TreeValue | undefined): value is Tree => typeof value === 'object' && !Array.isArray(value)
 
-/** Bodies of the services in `service` and `services`; faults go to `problems`. */
+/** Returns the request bodies for `service` and `services`. Errors are added to `problems`. */
 export function serviceBodies(tree: Tree, problems: ConfigProblems): ServiceDefinitionBody[] {
   const seen = new Map<string, string>()
   return [...trees(tree['service']), ...trees(tree['services'])].map((service) => {
     const { name, id, port } = service
     const place = firstPlace(service)
     if (typeof name !== 'string' || name === '') {
-      problems.add(configError('CONFIG_INVALID_VALUE', { key: 'service', place, problem: 'it has no name' }))
+      problems.add(configError('CONFIG_INVALID_VALUE', { key: 'service', place, problem: 'the service has no name' }))
     }
     if (typeof port === 'number' && (port < 0 || port > 65535)) {
-      const problem = `port ${port} of service "${name}" is not 0 to 65535`
+      const problem = `port ${port} of service "${name}" is not between 0 and 65535`
       problems.add(
         configError('CONFIG_INVALID_VALUE', { key: 'service.port', place: placeOf(service, 'port'), problem }),
       )
@@ -112,7 +115,7 @@ export function serviceBodies(tree: Tree, problems: ConfigProblems): ServiceDefi
     const key = typeof id === 'string' && id !== '' ? id : String(name)
     const before = seen.get(key)
     if (before !== undefined) {
-      const problem = `service "${key}" was defined at ${before}; give it another id`
+      const problem = `service "${key}" is already defined at ${before}; use a different id`
       problems.add(configError('CONFIG_INVALID_VALUE', { key: 'service', place, problem }))
     }
     seen.set(key, place)
@@ -120,7 +123,7 @@ export function serviceBodies(tree: Tree, problems: ConfigProblems): ServiceDefi
   })
 }
 
-/** Bodies of the checks in `check` and `checks`; faults go to `problems`. */
+/** Returns the request bodies for `check` and `checks`. Errors are added to `problems`. */
 export function checkBodies(tree: Tree, problems: ConfigProblems): CheckDefinitionBody[] {
   return withoutScripts([...trees(tree['check']), ...trees(tree['checks'])], problems).map((check) => {
     const hasName = ['name', 'id', 'check_id'].some((key) => typeof check[key] === 'string' && check[key] !== '')
@@ -129,7 +132,7 @@ export function checkBodies(tree: Tree, problems: ConfigProblems): CheckDefiniti
         configError('CONFIG_INVALID_VALUE', {
           key: 'check',
           place: firstPlace(check),
-          problem: 'it has neither name nor id',
+          problem: 'the check has neither a name nor an id',
         }),
       )
     }
@@ -158,7 +161,7 @@ function body(tree: Tree, table: KeyTable): ServiceDefinitionBody {
   for (const [key, value] of Object.entries(tree)) {
     const name = bodyKey(key)
     const spec = table[key]
-    // A check's `id` and `check_id` are one, and only the latter exists in every body.
+    // A check's `id` and `check_id` are synonyms, and only `CheckID` is valid in every request body.
     const bodyName = key === 'id' && Object.hasOwn(table, 'check_id') ? 'CheckID' : name
     if (bodyName !== undefined && spec) out[bodyName] = bodyValue(value, spec)
   }

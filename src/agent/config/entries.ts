@@ -1,6 +1,6 @@
 /**
- * `config_entries.bootstrap` → the config entries that the datacenter begins with. One that could never be written is a fault
- * of the configuration.
+ * Builds the datacenter's initial config entries from `config_entries.bootstrap`. An invalid entry is a configuration
+ * error.
  */
 import { messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
@@ -8,10 +8,10 @@ import { entryFromValue, storedEntry, validateEntry } from '#mesh'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 
-/** Far more than anybody writes into a file. */
+/** A sanity limit, far above any realistic file. */
 export const MAX_BOOTSTRAP_ENTRIES = 1000
 
-/** The entries; faults go to `problems`. */
+/** Returns the bootstrap config entries. Errors are added to `problems`. */
 export function buildConfigEntries(reader: TreeReader, problems: ConfigProblems): readonly ConfigEntry[] {
   const key = 'config_entries.bootstrap'
   const fault = (problem: string) => {
@@ -20,10 +20,10 @@ export function buildConfigEntries(reader: TreeReader, problems: ConfigProblems)
   }
   const given = reader.get(key)
   if (given === undefined) return []
-  // One block of HCL stands for a list of one.
+  // A single HCL block is treated as a one-element list.
   const list = Array.isArray(given) ? given : [given]
   if (list.length > MAX_BOOTSTRAP_ENTRIES)
-    return fault(`there are ${list.length}, the limit is ${MAX_BOOTSTRAP_ENTRIES}`)
+    return fault(`there are ${list.length} entries, but the limit is ${MAX_BOOTSTRAP_ENTRIES}`)
   return list.flatMap((value, index) => {
     try {
       const entry = entryFromValue(value)

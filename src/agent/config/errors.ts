@@ -1,5 +1,5 @@
 /**
- * What can be wrong with an agent's configuration. Values of secrets are never part of a message.
+ * Errors in an agent's configuration. Messages never contain secret values.
  */
 import { errorTable, type HanseError } from '#base'
 
@@ -11,24 +11,24 @@ export const configError = errorTable({
   CONFIG_FILE_FORMAT: {
     status: 400,
     message: (facts: { file: string }) =>
-      `Cannot read configuration "${facts.file}": its name must end in .hcl or .json, or the format be given`,
-    hint: () => 'rename the file; `hanse agent` and `hanse validate` also take -config-format=hcl',
+      `Cannot read configuration "${facts.file}": the file name must end in .hcl or .json, unless the format is specified`,
+    hint: () => 'rename the file, or pass -config-format=hcl to `hanse agent` or `hanse validate`',
   },
   CONFIG_UNKNOWN_KEY: {
     status: 400,
     message: (facts: { key: string; place: string; nearest?: string }) =>
-      `Cannot use key "${facts.key}" at ${facts.place}: no such key${facts.nearest === undefined ? '' : `, the nearest known one is "${facts.nearest}"`}`,
+      `Unknown key "${facts.key}" at ${facts.place}${facts.nearest === undefined ? '' : `: did you mean "${facts.nearest}"?`}`,
     hint: () => 'docs/configuration.md lists every key',
   },
   CONFIG_WRONG_TYPE: {
     status: 400,
     message: (facts: { key: string; place: string; expected: string; got: string }) =>
-      `Cannot use key "${facts.key}" at ${facts.place}: expected ${facts.expected}, got ${facts.got}`,
+      `Invalid type for "${facts.key}" at ${facts.place}: expected ${facts.expected}, got ${facts.got}`,
   },
   CONFIG_INVALID_VALUE: {
     status: 400,
     message: (facts: { key: string; place: string; problem: string }) =>
-      `Cannot use the value of "${facts.key}" at ${facts.place}: ${facts.problem}`,
+      `Invalid value for "${facts.key}" at ${facts.place}: ${facts.problem}`,
   },
   CONFIG_CONFLICT: {
     status: 400,
@@ -36,23 +36,23 @@ export const configError = errorTable({
   },
   CONFIG_FLAG: {
     status: 400,
-    message: (facts: { flag: string; problem: string }) => `Cannot use flag "-${facts.flag}": ${facts.problem}`,
+    message: (facts: { flag: string; problem: string }) => `Invalid flag "-${facts.flag}": ${facts.problem}`,
     hint: () => '`hanse agent -h` lists the flags',
   },
   CONFIG_CLIENT_UNSUPPORTED: {
     status: 400,
     message: (facts: { place: string }) =>
-      `Cannot start with "server" at ${facts.place}: false, and Hanse runs servers only; a client agent of Consul can join its datacenter`,
-    hint: () => 'Set server = true (or -server); a machine that only has services registers them at a server',
+      `Cannot start: "server" at ${facts.place} is false, but Hanse runs only as a server; Consul client agents can join a Hanse datacenter`,
+    hint: () => 'Set server = true (or -server); a host that only runs services can register them with a server',
   },
   CONFIG_SEVERAL: {
     status: 400,
     message: (facts: { count: number; problems: readonly string[] }) =>
-      `Cannot use the configuration, ${facts.count} problems:${facts.problems.map((problem) => `\n  * ${problem}`).join('')}`,
+      `The configuration has ${facts.count} problems:${facts.problems.map((problem) => `\n  * ${problem}`).join('')}`,
   },
 })
 
-/** Collects problems, so that one start names all of them. */
+/** Collects configuration errors, so that a single start reports all of them. */
 export class ConfigProblems {
   readonly #problems: HanseError[] = []
 
@@ -64,7 +64,7 @@ export class ConfigProblems {
     return this.#problems.map((problem) => problem.message)
   }
 
-  /** @throws HanseError the one problem, or CONFIG_SEVERAL; nothing when there is none */
+  /** Does nothing if there are no problems. @throws HanseError the only problem, or CONFIG_SEVERAL */
   throwAny(): void {
     const [first] = this.#problems
     if (!first) return

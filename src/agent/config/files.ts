@@ -1,5 +1,6 @@
 /**
- * Reading configuration files and directories: the one place of the configuration that touches disk and machine.
+ * Reads configuration files and directories, and the host's name and addresses. Configuration loading does its I/O
+ * here.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
@@ -10,28 +11,28 @@ import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
 import { notePlace, noteRepeat, type TextObject, type TextValue } from './text.ts'
 
-/** Most files that one directory may hold. */
+/** Maximum number of files in a configuration directory. */
 const MAX_DIRECTORY_FILES = 10_000
 
-/** What the configuration asks of the machine. */
+/** The host information that the configuration depends on. */
 export interface Machine {
   hostname(): string
   addresses(): readonly MachineAddress[]
-  /** The interface with the default route; undefined where that is not known. */
+  /** Returns the interface with the default route, or undefined if it is unknown. */
   defaultInterface?(): string | undefined
-  /** Flags of an interface as Linux has them; undefined where they are not known. */
+  /** Returns an interface's Linux flags, or undefined if they are unknown. */
   interfaceFlags?(name: string): number | undefined
 }
 
-/** An address of this machine, with the interface that has it. */
+/** An address of this host, with its interface. */
 export interface MachineAddress {
-  /** Of the interface. */
+  /** Interface name. */
   readonly name: string
   readonly address: string
   readonly family: 'IPv4' | 'IPv6'
-  /** Of the loopback interface. */
+  /** Whether the address belongs to the loopback interface. */
   readonly internal: boolean
-  /** With the length of its network's prefix: "10.0.0.5/24". */
+  /** The address with its prefix length, such as "10.0.0.5/24". */
   readonly cidr?: string | null
 }
 
@@ -43,7 +44,7 @@ export const thisMachine: Machine = {
     ),
   defaultInterface: () => {
     const ipv4 = systemText('/proc/net/route').match(/^(\S+)\t0{8}\t/m)
-    // The last column is the interface's name; default routes of "lo" only refuse traffic.
+    // The last column is the interface name. Default routes on "lo" are only reject routes.
     const ipv6 = systemText('/proc/net/ipv6_route').match(/^0{32} 00 .* (?!lo$)(\S+)$/m)
     return ipv4?.[1] ?? ipv6?.[1]
   },
@@ -53,7 +54,7 @@ export const thisMachine: Machine = {
   },
 }
 
-/** What Linux tells in a file; empty on other systems. */
+/** Reads a Linux /proc or /sys file. Returns '' on other systems. */
 function systemText(path: string): string {
   try {
     return readFileSync(path, 'utf8')
@@ -62,18 +63,18 @@ function systemText(path: string): string {
   }
 }
 
-/** A parsed source, with the name by which messages refer to it. */
+/** A parsed source, with the name used for it in messages. */
 export interface ParsedSource {
   readonly name: string
   readonly value: TextObject
 }
 
 /**
- * Reads sources in their order; a directory stands for its `.json` and `.hcl` files in lexical order.
+ * Reads the sources in order. A directory expands to its `.json` and `.hcl` files in lexical order.
  *
- * @param format - of all files, whatever their names; without it a name must tell
- * @throws HanseError CONFIG_FILE_FORMAT for a named file whose format nothing tells; CONFIG_FILE_UNREADABLE, HCL_SYNTAX,
- * JSON_SYNTAX, TEXT_ENCODING, TEXT_TOO_LARGE
+ * @param format - overrides the format of all files; by default the file extension determines it
+ * @throws HanseError CONFIG_FILE_FORMAT if the format of an explicitly named file is unknown; CONFIG_FILE_UNREADABLE,
+ *   HCL_SYNTAX, JSON_SYNTAX, TEXT_ENCODING, TEXT_TOO_LARGE
  */
 export function readSources(sources: readonly ConfigSource[], format: 'json' | 'hcl' | undefined): ParsedSource[] {
   return sources.flatMap((source) => {
@@ -112,7 +113,7 @@ function readOne(file: string, format: 'json' | 'hcl' | undefined): ParsedSource
   return [{ name: file, value }]
 }
 
-/** The one line of a file that holds a value. @throws HanseError CONFIG_FILE_UNREADABLE */
+/** Reads a single value from a file, without surrounding whitespace. @throws HanseError CONFIG_FILE_UNREADABLE */
 export function readValue(file: string): string {
   return readText(file).trim()
 }

@@ -1,8 +1,8 @@
 /**
- * Flags of `agent` → configuration sources in the order in which they were given.
+ * Converts the flags of `hanse agent` to configuration sources, in command-line order.
  *
- * Flags are written as Go's: `-name value`, `-name=value`, `--name`; a bool needs no value. Each stands for a key of the
- * table, so a flag can never mean something else than its key.
+ * Flags use Go's syntax: `-name value`, `-name=value` or `--name`. A boolean needs no value. Each flag maps to a key in
+ * the key table, so the two cannot diverge.
  */
 
 import type { HanseError } from '#base'
@@ -21,7 +21,7 @@ function flag(kind: FlagKind, key: string): FlagSpec {
   return { kind, key: key.split('.') }
 }
 
-/** Flags that set keys. `-config-file`, `-config-dir`, `-config-format`, `-hcl` and `-dev` are not among them. */
+/** Flags that set a configuration key. Excludes `-config-file`, `-config-dir`, `-config-format`, `-hcl` and `-dev`. */
 export const AGENT_FLAGS: Readonly<Record<string, FlagSpec>> = {
   advertise: flag('string', 'advertise_addr'),
   'advertise-wan': flag('string', 'advertise_addr_wan'),
@@ -97,34 +97,34 @@ const OTHER_FLAGS: Readonly<Record<string, FlagKind>> = {
   dev: 'bool',
 }
 
-/** One source of configuration besides the defaults. */
+/** A configuration source other than the defaults. */
 export type ConfigSource =
   | { readonly type: 'file' | 'directory'; readonly path: string }
   | { readonly type: 'text'; readonly text: string; readonly name: string }
 
-/** A key of the configuration, as a path, and the file that holds its value. */
+/** A configuration key path, and the file that contains its value. */
 export interface ValueFile {
   readonly key: readonly string[]
   readonly path: string
 }
 
 export interface AgentFlags {
-  /** -config-file and -config-dir, in their order. */
+  /** -config-file and -config-dir, in command-line order. */
   readonly sources: readonly ConfigSource[]
-  /** Texts of -hcl; they come after all files. */
+  /** The -hcl fragments, which are applied after all files. */
   readonly fragments: readonly ConfigSource[]
-  /** What single flags set, each as an object with one key and the flag that set it; they come last. */
+  /** The values set by individual flags, each as a single-key object. They are applied last. */
   readonly settings: readonly { readonly flag: string; readonly value: TextObject }[]
-  /** Settings whose values are the contents of files, so that a secret is in no configuration and no argument. */
+  /** Settings whose values are read from files, which keeps secrets out of the configuration and the command line. */
   readonly valueFiles: readonly ValueFile[]
   readonly format: 'json' | 'hcl' | undefined
   readonly dev: boolean
 }
 
 /**
- * Reads the arguments of `agent`, without the command's name.
+ * Parses the arguments of `hanse agent`, without the command name.
  *
- * @throws HanseError CONFIG_FLAG for an unknown flag, a missing or wrong value, or an argument that is no flag
+ * @throws HanseError CONFIG_FLAG for an unknown flag, a missing or invalid value, or a positional argument
  */
 export function parseAgentFlags(args: readonly string[]): AgentFlags {
   const sources: ConfigSource[] = []
@@ -148,9 +148,10 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
 }
 
 /**
- * Separates flags of `agent` from other words, for commands that take both.
+ * Separates agent flags from positional arguments, for commands that accept both.
  *
- * @param isOther - asked of a word after `-name=`; one that it denies stays with the flags, whose errors do not show it
+ * @param isOther - decides whether the word after an empty `-name=` is a positional argument. If not, it stays with the
+ *   flags, whose errors never print it.
  */
 export function separateFlags(
   words: readonly string[],
@@ -196,21 +197,27 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
     if (!match?.[1]) throw strayWord(argument, found.at(-1)?.name)
     const name = match[1]
     const kind = kindOf(name)
-    if (!kind) throw configError('CONFIG_FLAG', { flag: name, problem: 'no such flag' })
+    if (!kind) throw configError('CONFIG_FLAG', { flag: name, problem: 'unknown flag' })
     let value = match[2]
     if (value === undefined && kind === 'bool') value = 'true'
     if (value === undefined) value = args[++index]
-    if (value === undefined) throw configError('CONFIG_FLAG', { flag: name, problem: 'its value is missing' })
+    if (value === undefined) throw configError('CONFIG_FLAG', { flag: name, problem: 'a value is required' })
     found.push({ name, value })
   }
   return found
 }
 
-/** A word after a flag is not shown: it may be the secret that was meant as its value, as in `-encrypt= KEY`. */
+/**
+ * Never prints a stray word that follows a flag: it may be a secret that was meant as the flag's value, as in
+ * `-encrypt= KEY`.
+ */
 function strayWord(word: string, flagBefore: string | undefined): HanseError {
   const problem = 'expected a flag such as -node=name'
   if (flagBefore === undefined) return configError('CONFIG_FLAG', { flag: word, problem })
-  return configError('CONFIG_FLAG', { flag: flagBefore, problem: `a word too many follows it: ${problem}` })
+  return configError('CONFIG_FLAG', {
+    flag: flagBefore,
+    problem: `it is followed by an unexpected argument: ${problem}`,
+  })
 }
 
 function kindOf(name: string): FlagKind | undefined {
@@ -226,7 +233,7 @@ function flagValue(name: string, kind: FlagKind, text: string): TextValue {
       return boolValue(name, text)
     case 'int':
       if (!/^-?\d{1,15}$/.test(text)) {
-        throw configError('CONFIG_FLAG', { flag: name, problem: `expected a whole number, got "${text}"` })
+        throw configError('CONFIG_FLAG', { flag: name, problem: `expected an integer, got "${text}"` })
       }
       return Number(text)
     case 'list':
@@ -244,7 +251,7 @@ function boolValue(name: string, text: string): boolean {
   throw configError('CONFIG_FLAG', { flag: name, problem: `expected true or false, got "${text}"` })
 }
 
-/** An object with one key, given as a path. */
+/** Builds a nested object from a key path and a value. */
 export function nested(path: readonly string[], value: TextValue): TextObject {
   const [key = '', ...rest] = path
   return { [key]: rest.length === 0 ? value : nested(rest, value) }

@@ -1,9 +1,9 @@
 /**
- * Tells when files have changed and are at rest: the configuration, certificates, keys.
+ * Watches configuration, certificate and key files, and reports a change once the files are stable (debounce).
  *
- * They are polled, because Kubernetes replaces the files of a Secret by moving a symbolic link above them, which file
- * events do not report. A file that is being written is often valid, and says less than is meant: `render > tls.hcl`
- * empties it first, which would turn TLS off.
+ * The files are polled, because Kubernetes updates a Secret's files by swapping a parent symlink, which file system
+ * events do not report. A partially written file is often valid but incomplete: `render > tls.hcl` truncates the file
+ * first, which would disable TLS.
  */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,43 +11,51 @@ import { type Clock, codeOf, type Timer } from '#base'
 import { configError } from './errors.ts'
 
 const LOOK_MS = 2_000
-/** After a change, the time to the look that must find the same. */
+/** After a change, the delay until the second poll, which must find the same state. */
 const REST_MS = 500
 
-/** Files of a directory whose contents count. Of the others only the name does, or a log among them would never rest. */
+/**
+ * The files of a directory whose content is watched. Other files are tracked only by name, or a log file would prevent
+ * the directory from ever being stable.
+ */
 const READ_IN_DIRECTORY = /\.(json|hcl|pem|crt)$/
 
-/** Who is told about the files. */
+/** Receives file change notifications. */
 export interface FileListener {
-  /** Files have changed, and two looks found them the same. */
+  /** Files have changed, and two consecutive polls found the same state. */
   changed(): void
-  /** Files that had content are empty: no change is told until they have content again, are gone, or were read. */
+  /**
+   * Files that had content are now empty. No change is reported until they have content again, are deleted, or are read
+   * explicitly.
+   */
   emptied(paths: readonly string[]): void
 }
 
-/** Files that are followed until `cancel()`. */
+/** A set of files that is watched until `cancel()`. */
 export interface FollowedFiles extends Timer {
   /**
-   * Has `load` read the files. What it found counts as known, and the files that it names are followed from then on.
+   * Calls `load` to read the files, records their state as the new baseline, and from then on watches the files that
+   * `load` returns.
    *
-   * @throws HanseError CONFIG_FILE_UNREADABLE if it reads because of `changed()`, and a file has changed again since
+   * @throws HanseError CONFIG_FILE_UNREADABLE if the read was triggered by `changed()` and a file has changed again
+   *   since
    */
   read<T extends { readonly files: readonly string[] }>(load: () => T): T
 }
 
-/** What a look found, by path. */
+/** The result of one poll, by path. */
 type Look = ReadonlyMap<string, FileState>
 
 interface FileState {
   readonly mark: string
-  /** Undefined for a directory, and for what cannot be looked at. */
+  /** Undefined for a directory, or if stat failed. */
   readonly size?: number
 }
 
 /**
- * Follows files, and tells the listener once of each change.
+ * Watches files and notifies the listener once per change.
  *
- * @param paths - files and directories; those in a directory count, not those in its directories
+ * @param paths - files and directories; directories are not watched recursively
  */
 export function followFiles(paths: readonly string[], clock: Clock, listener: FileListener): FollowedFiles {
   return new Follower(paths, clock, listener)
@@ -58,12 +66,12 @@ class Follower implements FollowedFiles {
   readonly #listener: FileListener
   #paths: readonly string[]
   #timer: Timer
-  /** As the files were when they were last read; its sizes say which had content. */
+  /** The state at the last read. Its sizes show which files had content. */
   #read: Look
-  /** The last state that was told or read, so that each is told once. */
+  /** The last state that was reported or read, so that each change is reported once. */
   #known: Look
   #previous: Look
-  /** The state that `changed()` was called for, until it is read. */
+  /** The state for which `changed()` was called, until it is read. */
   #due: Look | undefined
 
   constructor(paths: readonly string[], clock: Clock, listener: FileListener) {
@@ -89,11 +97,11 @@ class Follower implements FollowedFiles {
     if (file !== undefined) {
       throw configError('CONFIG_FILE_UNREADABLE', {
         file,
-        reason: 'it is being written, and is read when it is at rest',
+        reason: 'the file is still being written; it will be read once it stops changing',
       })
     }
     this.#paths = loaded.files
-    // The earlier look counts where there is one: what changed during the reading is still to be told.
+    // Prefer the state from before the read, so that a change during the read is still reported.
     this.#read = new Map([...lookAt(loaded.files)].map(([path, state]) => [path, before.get(path) ?? state]))
     this.#known = this.#read
     return loaded
@@ -125,12 +133,12 @@ function lookAt(paths: readonly string[]): Look {
   return new Map(paths.flatMap((path) => statesOf(path, true)))
 }
 
-/** A path that cannot be read counts as changed, too: reading it says why. */
+/** An unreadable path also counts as a change, so that the reload reports the error. */
 function statesOf(path: string, enter: boolean): [string, FileState][] {
   try {
     const stat = statSync(path)
     if (!stat.isDirectory()) return [[path, { mark: `${stat.ino} ${stat.size} ${stat.mtimeMs}`, size: stat.size }]]
-    // A directory within a directory is not followed; its time changes whenever Kubernetes replaces what is in it.
+    // Skip subdirectories: their mtime changes whenever Kubernetes replaces their contents.
     if (!enter) return []
     const names = readdirSync(path).sort()
     const read = names.filter((name) => READ_IN_DIRECTORY.test(name))

@@ -1,32 +1,32 @@
 /**
- * IP addresses as numbers, and the networks that standards set apart: what address templates count and filter by.
+ * IP address arithmetic and the special-purpose networks, used by address templates.
  *
  * Source: RFC 6890 §2.2 with its IANA registries; RFC 1918, 3927, 4193, 4291, 5735, 5771, 6598.
  */
 import { bytesToIp, ipToBytes } from '#base'
 
-/** A network of IP addresses, as numbers. */
+/** An IP network in numeric form. */
 export interface IpNetwork {
-  /** Of an address: 32 or 128. */
+  /** Address width. */
   readonly bits: 32 | 128
   readonly first: bigint
   readonly prefixBits: number
 }
 
-/** An IP address as a number with its width; undefined when the text is none. */
+/** Parses an IP address into a number and its width. Returns undefined if it is invalid. */
 export function ipNumber(text: string): { readonly bits: 32 | 128; readonly value: bigint } | undefined {
   const bytes = ipToBytes(text)
   if (!bytes) return undefined
   return { bits: bytes.length === 4 ? 32 : 128, value: BigInt(`0x${bytes.toString('hex')}`) }
 }
 
-/** The address of a number; undefined when it is negative or too large. */
+/** Formats a number as an IP address. Returns undefined if it is out of range. */
 export function ipText(value: bigint, bits: 32 | 128): string | undefined {
   if (value < 0n || value >> BigInt(bits) !== 0n) return undefined
   return bytesToIp(Buffer.from(value.toString(16).padStart(bits / 4, '0'), 'hex'))
 }
 
-/** Reads "10.0.0.0/8" or a single address; undefined when it is neither. */
+/** Parses a CIDR such as "10.0.0.0/8", or a single address. Returns undefined if it is invalid. */
 export function parseNetwork(text: string): IpNetwork | undefined {
   const [, address = '', length] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text.trim()) ?? []
   const ip = ipNumber(address)
@@ -35,7 +35,7 @@ export function parseNetwork(text: string): IpNetwork | undefined {
   return networkOf(ip.value, ip.bits, prefixBits)
 }
 
-/** The network that an address is in. */
+/** Returns the network with the given prefix length that contains an address. */
 export function networkOf(value: bigint, bits: 32 | 128, prefixBits: number): IpNetwork {
   const hostBits = BigInt(bits - prefixBits)
   return { bits, prefixBits, first: (value >> hostBits) << hostBits }
@@ -45,7 +45,7 @@ export function lastOf({ first, bits, prefixBits }: IpNetwork): bigint {
   return first + (1n << BigInt(bits - prefixBits)) - 1n
 }
 
-/** Returns whether an address belongs to a network; false for a text that is none. */
+/** Whether a network contains an address. False for an invalid address. */
 export function isWithin(address: string, network: IpNetwork): boolean {
   const ip = ipNumber(address)
   if (!ip || ip.bits !== network.bits) return false
@@ -55,12 +55,12 @@ export function isWithin(address: string, network: IpNetwork): boolean {
 function networks(list: string): readonly IpNetwork[] {
   return list.split(' ').map((text) => {
     const network = parseNetwork(text)
-    if (!network) throw new RangeError(`"${text}" is no network`)
+    if (!network) throw new RangeError(`"${text}" is not a valid network`)
     return network
   })
 }
 
-/** By the number of their RFC. */
+/** Networks by RFC number. */
 export const RFC_NETWORKS: Readonly<Record<string, readonly IpNetwork[]>> = {
   1918: networks('10.0.0.0/8 172.16.0.0/12 192.168.0.0/16'),
   3927: networks('169.254.0.0/16'),
@@ -75,18 +75,18 @@ export const RFC_NETWORKS: Readonly<Record<string, readonly IpNetwork[]>> = {
   ),
 }
 
-/** What routers do not pass on: the registries' column "Forwardable", and multicast. */
+/** Networks that routers do not forward: those not marked "Forwardable" in the IANA registries, plus multicast. */
 const NOT_FORWARDABLE = networks(
   '0.0.0.0/8 127.0.0.0/8 169.254.0.0/16 192.0.0.0/24 192.0.2.0/24 198.51.100.0/24 203.0.113.0/24 224.0.0.0/4 240.0.0.0/4 ' +
     '::/128 ::1/128 2001:db8::/32 fe80::/10 ff00::/8',
 )
 
-/** Returns whether packets to an address may pass routers, as RFC 6890 says. */
+/** Whether routers may forward packets to an address, according to RFC 6890. */
 export function isForwardable(address: string): boolean {
   return !NOT_FORWARDABLE.some((network) => isWithin(address, network))
 }
 
-/** Whether an address is one of the private and special ones of RFC 6890. */
+/** Whether an address is in a private or special-purpose range of RFC 6890. */
 export function isSpecial(address: string): boolean {
   return RFC_NETWORKS[6890]?.some((network) => isWithin(address, network)) ?? false
 }

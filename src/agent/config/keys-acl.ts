@@ -1,51 +1,63 @@
 /**
- * Keys of access control, with those from before the `acl` section: they restrict access, so they are in force.
+ * The ACL configuration keys. Legacy keys that predate the `acl` section are honoured too, because they restrict
+ * access.
  *
  * Source: the public configuration reference of Consul 1.21, and its pages on versions before 1.4.
  */
 import { always, type KeyTable, known, section, used } from './spec.ts'
 
 const old = (kind: 'string' | 'bool' | 'duration', key: string, secret = false) =>
-  used(kind, `Old: \`${key}\``, secret ? { secret } : {})
+  used(kind, `Legacy name of \`${key}\``, secret ? { secret } : {})
 
 export const ACL_KEYS: KeyTable = {
-  acl: section('Access control', {
+  acl: section('Access control (ACLs)', {
     enabled: used('bool', 'Enforce ACLs', { default: false }),
-    default_policy: used('string', '`allow` or `deny`', { default: 'allow' }),
-    down_policy: used('string', '`allow`, `deny`, `extend-cache` or `async-cache`', { default: 'extend-cache' }),
-    token_ttl: used(
-      'duration',
-      'How long a token is cached that the primary was asked about, with its policies and roles',
-      {
-        default: 30_000,
-      },
+    default_policy: used('string', 'Policy for requests that match no rule: `allow` or `deny`', { default: 'allow' }),
+    down_policy: used(
+      'string',
+      'Policy when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
+      { default: 'extend-cache' },
     ),
-    policy_ttl: used('duration', 'Likewise; the shortest of the three is in force'),
-    role_ttl: used('duration', 'Likewise; the shortest of the three is in force'),
-    enable_token_replication: used('bool', 'Copy tokens from the primary', { default: false }),
-    enable_token_persistence: used('bool', 'Keep tokens that were set over HTTP when the agent restarts', {
+    token_ttl: used('duration', 'How long a token resolved by the primary is cached, with its policies and roles', {
+      default: 30_000,
+    }),
+    policy_ttl: used(
+      'duration',
+      'Cache TTL for policies. Hanse uses the shortest of `token_ttl`, `policy_ttl` and `role_ttl`',
+    ),
+    role_ttl: used(
+      'duration',
+      'Cache TTL for roles. Hanse uses the shortest of `token_ttl`, `policy_ttl` and `role_ttl`',
+    ),
+    enable_token_replication: used('bool', 'Replicate tokens from the primary', { default: false }),
+    enable_token_persistence: used('bool', 'Persist agent tokens set through the HTTP API across restarts', {
       default: false,
     }),
-    enable_key_list_policy: used('bool', 'Listing keys needs the policy `list`, not just `read`', { default: false }),
-    tokens: section('Tokens of the agent', {
-      initial_management: used('string', 'Secret of the first management token', { secret: true }),
-      replication: used('string', 'For replication, in a secondary', { secret: true }),
-      default: used('string', 'For requests that bring no token', { secret: true }),
-      dns: used('string', 'For DNS', { secret: true }),
+    enable_key_list_policy: used('bool', 'Require the `list` permission, not just `read`, to list keys', {
+      default: false,
+    }),
+    tokens: section('Tokens that the agent uses', {
+      initial_management: used('string', 'Secret ID of the initial management token', { secret: true }),
+      replication: used('string', 'Token that a secondary uses to replicate from the primary', { secret: true }),
+      default: used('string', 'Token used for requests without a token', { secret: true }),
+      dns: used('string', 'Token used for DNS queries', { secret: true }),
       master: old('string', 'acl.tokens.initial_management', true),
       agent_recovery: used(
         'string',
-        'Opens this agent alone, also while no token can be checked: `agent:write` here, `node:read` on all members, and the decision which primary is followed. `recovery.token` in the data directory is another one, made at each start',
+        'Recovery token for this agent only, which works even when tokens cannot be resolved. It grants `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates such a token at each start, in `recovery.token` in the data directory',
         { secret: true },
       ),
       agent_master: old('string', 'acl.tokens.agent_recovery', true),
       ...known('agent:s config_file_service_registration:s managed_service_provider:any'),
     }),
-    msp_disable_bootstrap: always(false, 'a first token can always be made where there is none: set one'),
+    msp_disable_bootstrap: always(
+      false,
+      'ACL bootstrap is always possible until a management token exists; set an initial management token instead',
+    ),
   }),
   acl_datacenter: used(
     'string',
-    'Old name of `primary_datacenter`, which also turns ACLs on unless `acl.enabled` is false',
+    'Legacy name of `primary_datacenter`. It also enables ACLs, unless `acl.enabled` is false',
   ),
   acl_default_policy: old('string', 'acl.default_policy'),
   acl_down_policy: old('string', 'acl.down_policy'),
@@ -53,7 +65,7 @@ export const ACL_KEYS: KeyTable = {
   acl_master_token: old('string', 'acl.tokens.initial_management', true),
   acl_replication_token: used(
     'string',
-    'Old name of `acl.tokens.replication`, which also turns `acl.enable_token_replication` on',
+    'Legacy name of `acl.tokens.replication`. It also enables `acl.enable_token_replication`',
     {
       secret: true,
     },
@@ -64,7 +76,11 @@ export const ACL_KEYS: KeyTable = {
   acl_enforce_version_8: always(true),
   acl_agent_master_token: old('string', 'acl.tokens.agent_recovery', true),
   ...known('acl_agent_token:s'),
-  default_intention_policy: used('string', '`allow` or `deny` between services without an intention', {
-    unset: '`acl.default_policy`, or `allow` without ACLs',
-  }),
+  default_intention_policy: used(
+    'string',
+    'Whether to `allow` or `deny` connections between services that match no intention',
+    {
+      unset: '`acl.default_policy`, or `allow` without ACLs',
+    },
+  ),
 }

@@ -1,8 +1,8 @@
 /**
- * Keys of service and check definitions, as they stand in configuration files.
+ * Configuration keys of service and check definitions.
  *
- * They become the bodies of `/v1/agent/service/register` (definitions.ts), so that a service from a file and one
- * from the API take the same path. Also written in CamelCase by users who copy an API body.
+ * definitions.ts converts them to the request bodies of `/v1/agent/service/register`, so that services from files and
+ * from the API share one code path. CamelCase is also accepted, for users who copy an API body.
  *
  * Source: the public reference of service and check definitions.
  */
@@ -10,147 +10,160 @@ import { DEFAULT_WEIGHTS } from '#codec'
 import { type KeyTable, known, section, used } from './spec.ts'
 
 export const CHECK_KEYS: KeyTable = {
-  id: used('string', 'Unique on the node; made of the service and the kind when missing'),
-  check_id: used('string', 'Old name of `id`'),
-  name: used('string', 'Name for people'),
-  notes: used('string', 'Free text'),
-  service_id: used('string', 'The service that the check belongs to; the node when missing'),
-  status: used('string', 'State before the first result', { default: 'critical' }),
-  http: used('string', 'URL to ask; 2xx passing, 429 warning, else critical'),
+  id: used('string', 'Check ID, unique on the node; generated if omitted'),
+  check_id: used('string', 'Legacy name of `id`'),
+  name: used('string', 'Human-readable name'),
+  notes: used('string', 'Free-form notes'),
+  service_id: used('string', 'ID of the service that the check belongs to; if omitted, the check applies to the node'),
+  status: used('string', 'Initial status, until the first result', { default: 'critical' }),
+  http: used('string', 'URL to request: 2xx is passing, 429 is warning, and anything else is critical'),
   method: used('string', 'HTTP method', { default: 'GET' }),
   header: used('lists by name', 'HTTP headers to send'),
   body: used('string', 'HTTP body to send'),
-  disable_redirects: used('bool', 'Take a redirect as the answer', { default: false }),
+  disable_redirects: used('bool', 'Do not follow redirects', { default: false }),
   tcp: used('string', '`host:port` to connect to'),
-  tcp_use_tls: used('bool', 'Speak TLS with it', { default: false }),
-  udp: used('string', '`host:port` that gets a datagram; only a refusal is critical'),
-  grpc: used('string', '`host:port` or `host:port/service`, asked by the standard health protocol of gRPC'),
-  grpc_use_tls: used('bool', 'Speak TLS with it', { default: false }),
-  h2ping: used('string', '`host:port` that has to answer a PING of HTTP/2'),
-  h2ping_use_tls: used('bool', 'Speak TLS with it', { default: true }),
-  args: used('strings', 'Program and its arguments, without a shell: exit status 0 passing, 1 warning, else critical'),
-  script_args: used('strings', 'Old name of `args`'),
-  docker_container_id: used('string', 'Run `args` in this container, through the socket of Docker or DOCKER_HOST'),
-  shell: used('string', 'Shell in the container that `args` are a line for; without it there is none'),
-  os_service: used('string', 'Service of systemd that has to run'),
-  ttl: used('duration', 'The service reports by itself at least this often'),
-  alias_service: used('string', 'Follow the health of this service'),
-  alias_node: used('string', 'Follow the health of this node'),
-  interval: used('duration', 'Time between two runs'),
-  timeout: used('duration', 'Longest time that a run may take', { unset: '"10s", for programs "30s"' }),
-  tls_server_name: used('string', 'Name that is asked for, and has to be in the certificate, where TLS is spoken'),
-  tls_skip_verify: used('bool', 'Do not verify the certificate where TLS is spoken', { default: false }),
-  output_max_size: used('int', 'Longest output that is kept, in bytes; not above that of the agent', {
+  tcp_use_tls: used('bool', 'Use TLS for the TCP check', { default: false }),
+  udp: used('string', '`host:port` to send a datagram to; critical only if the port is refused'),
+  grpc: used('string', '`host:port` or `host:port/service` to query with the gRPC health checking protocol'),
+  grpc_use_tls: used('bool', 'Use TLS for the gRPC check', { default: false }),
+  h2ping: used('string', '`host:port` that must respond to an HTTP/2 PING'),
+  h2ping_use_tls: used('bool', 'Use TLS for the HTTP/2 PING check', { default: true }),
+  args: used(
+    'strings',
+    'Command and arguments, run without a shell: exit status 0 is passing, 1 is warning, and anything else is critical',
+  ),
+  script_args: used('strings', 'Legacy name of `args`'),
+  docker_container_id: used('string', 'Run `args` in this container, using the Docker socket or DOCKER_HOST'),
+  shell: used('string', 'Shell in the container that runs `args` as a command line; if omitted, no shell is used'),
+  os_service: used('string', 'systemd unit that must be running'),
+  ttl: used('duration', 'The application must report its status at least this often'),
+  alias_service: used('string', 'Mirror the health of this service'),
+  alias_node: used('string', 'Mirror the health of this node'),
+  interval: used('duration', 'Interval between runs'),
+  timeout: used('duration', 'Timeout of each run', { unset: '"10s", or "30s" for script checks' }),
+  tls_server_name: used('string', 'TLS server name (SNI), which the certificate must match'),
+  tls_skip_verify: used('bool', 'Skip TLS certificate verification', { default: false }),
+  output_max_size: used('int', 'Maximum size of the stored output, in bytes; capped by the agent’s limit', {
     unset: 'check_output_max_size',
   }),
-  success_before_passing: used('int', 'Good runs in a row until passing', { default: 0 }),
-  failures_before_warning: used('int', 'Bad runs in a row until warning', { default: 0 }),
-  failures_before_critical: used('int', 'Bad runs in a row until critical', { default: 0 }),
-  deregister_critical_service_after: used('duration', 'Remove a service that is critical for so long; at least 1m'),
-  token: used('string', 'Token for the registration', { secret: true }),
+  success_before_passing: used('int', 'Consecutive successes required to become passing', { default: 0 }),
+  failures_before_warning: used('int', 'Consecutive failures required to become warning', { default: 0 }),
+  failures_before_critical: used('int', 'Consecutive failures required to become critical', { default: 0 }),
+  deregister_critical_service_after: used(
+    'duration',
+    'Deregister the service after the check has been critical for this long; minimum 1m',
+  ),
+  token: used('string', 'ACL token used to register the check', { secret: true }),
   ...known('script:s namespace:s partition:s'),
 }
 
-/** A check inside a service belongs to that service and is registered with its token. */
+/** A check nested in a service belongs to that service and is registered with the service's token. */
 const { service_id: _serviceId, token: _token, ...SERVICE_CHECK } = CHECK_KEYS
 export const SERVICE_CHECK_KEYS: KeyTable = SERVICE_CHECK
 
 const MESH_GATEWAY: KeyTable = { mode: used('string', '`local`, `remote` or `none`') }
 
 const UPSTREAM_KEYS: KeyTable = {
-  destination_name: used('string', 'Service to reach'),
+  destination_name: used('string', 'Name of the upstream service'),
   destination_type: used('string', '`service` or `prepared_query`', { default: 'service' }),
   destination_namespace: used('string', 'Namespace of the destination'),
   destination_partition: used('string', 'Partition of the destination'),
   destination_peer: used('string', 'Peer that exports the destination'),
-  destination_port: used('string', 'Name of one of its ports; the service as a whole when missing'),
-  datacenter: used('string', 'Datacenter of the destination; the own one when missing'),
-  local_bind_address: used('string', 'Address to listen on', { default: '127.0.0.1' }),
-  local_bind_port: used('int', 'Port to listen on'),
-  local_bind_socket_path: used('string', 'Unix socket to listen on'),
-  local_bind_socket_mode: used('string', 'Mode of that socket, octal'),
-  config: used('any', 'Options of the proxy'),
-  mesh_gateway: section('How traffic to another datacenter leaves', MESH_GATEWAY),
+  destination_port: used('string', 'Named port of the destination; if omitted, the service as a whole'),
+  datacenter: used('string', 'Datacenter of the destination; if omitted, the local datacenter'),
+  local_bind_address: used('string', 'Local address on which the proxy listens for this upstream', {
+    default: '127.0.0.1',
+  }),
+  local_bind_port: used('int', 'Local port on which the proxy listens for this upstream'),
+  local_bind_socket_path: used('string', 'Unix socket on which the proxy listens for this upstream'),
+  local_bind_socket_mode: used('string', 'File mode of the Unix socket, in octal'),
+  config: used('any', 'Proxy options for this upstream'),
+  mesh_gateway: section('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
 }
 
 const PORTS = {
-  name: used('string', 'Name: letters, digits and hyphens'),
+  name: used('string', 'Port name, consisting of letters, digits and hyphens'),
   port: used('int', 'Port'),
-  default: used('bool', 'Called where no port is named', { unset: 'the first one' }),
+  default: used('bool', 'Use this port if the caller does not name a port', { unset: 'the first port' }),
 }
 
 const PROXY_KEYS: KeyTable = {
-  destination_service_name: used('string', 'Service that the proxy stands for'),
-  destination_service_id: used('string', 'Instance that the proxy stands for'),
-  local_service_address: used('string', 'Where the instance listens', { default: '127.0.0.1' }),
-  local_service_port: used('int', 'Where the instance listens'),
-  local_service_ports: section('Ports of the instance that callers may name', PORTS, 'objects'),
-  local_service_socket_path: used('string', 'Unix socket on which the instance listens'),
+  destination_service_name: used('string', 'Name of the service that the proxy represents'),
+  destination_service_id: used('string', 'ID of the service instance that the proxy represents'),
+  local_service_address: used('string', 'Address on which the application listens', { default: '127.0.0.1' }),
+  local_service_port: used('int', 'Port on which the application listens'),
+  local_service_ports: section('Named application ports that callers can select', PORTS, 'objects'),
+  local_service_socket_path: used('string', 'Unix socket on which the application listens'),
   mode: used('string', '`direct` or `transparent`'),
   mutual_tls_mode: used('string', '`strict` or `permissive`'),
-  config: used('any', 'Options of the proxy'),
-  upstreams: section('Services that the instance calls', UPSTREAM_KEYS, 'objects'),
-  mesh_gateway: section('How traffic to another datacenter leaves', MESH_GATEWAY),
-  transparent_proxy: section('Transparent proxy', {
-    outbound_listener_port: used('int', 'Port of redirected traffic'),
-    dialed_directly: used('bool', 'Instances are called by their address'),
+  config: used('any', 'Proxy options'),
+  upstreams: section('Upstream services that the application calls', UPSTREAM_KEYS, 'objects'),
+  mesh_gateway: section('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
+  transparent_proxy: section('Transparent proxy settings', {
+    outbound_listener_port: used('int', 'Port that receives redirected outbound traffic'),
+    dialed_directly: used('bool', 'Allow callers to dial instances directly by IP address'),
   }),
-  expose: section('HTTP paths open without the mesh', {
-    checks: used('bool', 'Open the paths of HTTP checks'),
+  expose: section('HTTP paths exposed to clients outside the mesh, without mTLS', {
+    checks: used('bool', 'Expose the paths of the service’s HTTP checks'),
     paths: section(
       'Paths',
       {
         path: used('string', 'Path'),
-        listener_port: used('int', 'Port of the proxy'),
-        local_path_port: used('int', 'Port of the instance'),
+        listener_port: used('int', 'Port on which the proxy exposes the path'),
+        local_path_port: used('int', 'Application port that serves the path'),
         protocol: used('string', '`http` or `http2`'),
       },
       'objects',
     ),
   }),
-  access_logs: section('Access logs of the proxy', {
-    enabled: used('bool', 'Write them', { default: false }),
-    disable_listener_logs: used('bool', 'Not for connections that no route takes', { default: false }),
+  access_logs: section('Proxy access logs', {
+    enabled: used('bool', 'Enable access logs', { default: false }),
+    disable_listener_logs: used('bool', 'Do not log connections that the listener rejects because no route matches', {
+      default: false,
+    }),
     type: used('string', '`stdout`, `stderr` or `file`', { default: 'stdout' }),
-    path: used('string', 'Path of the file'),
-    json_format: used('string', 'Format as JSON'),
-    text_format: used('string', 'Format as text'),
+    path: used('string', 'Path of the log file'),
+    json_format: used('string', 'JSON format of a log entry'),
+    text_format: used('string', 'Text format of a log entry'),
   }),
-  envoy_extensions: used('any', 'Extensions of Envoy'),
+  envoy_extensions: used('any', 'Envoy extensions'),
 }
 
 const BASE_SERVICE_KEYS: KeyTable = {
-  id: used('string', 'Unique on the node', { unset: 'name' }),
+  id: used('string', 'Service instance ID, unique on the node', { unset: 'name' }),
   name: used('string', 'Name of the service'),
   kind: used('string', '`mesh-gateway`, `connect-proxy`, … or empty for an ordinary service'),
   tags: used('strings', 'Tags'),
   meta: used('string map', 'Metadata'),
-  address: used('string', 'Address; that of the node when missing'),
+  address: used('string', 'Service address; if omitted, the node’s address'),
   port: used('int', 'Port'),
-  ports: section('Several ports, instead of `port`', PORTS, 'objects'),
+  ports: section('Multiple named ports, instead of `port`', PORTS, 'objects'),
   socket_path: used('string', 'Unix socket'),
   tagged_addresses: section(
-    'Other addresses by name (`lan`, `wan`, …)',
+    'Additional addresses by tag (`lan`, `wan`, …)',
     { address: used('string', 'Address'), port: used('int', 'Port') },
     'objects by name',
   ),
-  weights: section('Weights of DNS SRV answers', {
-    passing: used('int', 'While passing', { default: DEFAULT_WEIGHTS.Passing }),
-    warning: used('int', 'While warning', { default: DEFAULT_WEIGHTS.Warning }),
+  weights: section('Weights in DNS SRV answers', {
+    passing: used('int', 'Weight while the status is passing', { default: DEFAULT_WEIGHTS.Passing }),
+    warning: used('int', 'Weight while the status is warning', { default: DEFAULT_WEIGHTS.Warning }),
   }),
-  enable_tag_override: used('bool', 'Other nodes may change the tags', { default: false }),
-  token: used('string', 'Token for the registration', { secret: true }),
+  enable_tag_override: used('bool', 'Allow the tags to be changed through the catalog', { default: false }),
+  token: used('string', 'ACL token used to register the service', { secret: true }),
   check: section('A check', SERVICE_CHECK_KEYS),
   checks: section('Checks', SERVICE_CHECK_KEYS, 'objects'),
-  proxy: section('What a proxy does', PROXY_KEYS),
-  locality: section('Where it runs', { region: used('string', 'Region'), zone: used('string', 'Zone') }),
+  proxy: section('Proxy configuration', PROXY_KEYS),
+  locality: section('Region and zone of the instance', {
+    region: used('string', 'Region'),
+    zone: used('string', 'Zone'),
+  }),
   ...known('namespace:s partition:s'),
 }
 
 export const SERVICE_KEYS: KeyTable = {
   ...BASE_SERVICE_KEYS,
-  connect: section('Part in the mesh', {
-    native: used('bool', 'Speaks the mesh protocol itself'),
-    sidecar_service: section('Registration of its sidecar', BASE_SERVICE_KEYS),
+  connect: section('Service mesh settings', {
+    native: used('bool', 'The application integrates with the mesh natively, without a proxy'),
+    sidecar_service: section('Sidecar proxy registration', BASE_SERVICE_KEYS),
   }),
 }

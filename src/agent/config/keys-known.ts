@@ -1,7 +1,9 @@
 /**
- * Keys that Consul has and Hanse does not use: accepted with a warning, so that one file serves both programs while a
- * datacenter moves. None of them restricts access, encrypts or verifies: such a key is in force, or `always()` says why the
- * server does not start with it.
+ * Consul configuration keys that Hanse ignores. They are accepted with a warning, so that one file works for both
+ * during a migration.
+ *
+ * None of them controls access, encryption or verification. Such keys are either implemented, or `always()` explains
+ * why the server rejects them.
  *
  * Source: the public configuration reference of Consul 1.21 and its pages on older versions.
  */

@@ -1,5 +1,5 @@
 /**
- * Keys of addresses, ports, gossip, TLS, DNS and HTTP.
+ * Configuration keys for addresses, ports, gossip, TLS, DNS and HTTP.
  *
  * Source: the public configuration reference.
  */
@@ -11,93 +11,116 @@ const PORTS: KeyTable = {
   http: used('int', 'HTTP API and UI', { default: 8500 }),
   https: used('int', 'HTTP API and UI over TLS', { default: -1 }),
   dns: used('int', 'DNS, UDP and TCP', { default: 8600 }),
-  server: used('int', 'Servers: RPC, and WAN gossip through gateways', { default: 8300 }),
+  server: used('int', 'Server RPC, and WAN gossip that arrives through mesh gateways', { default: 8300 }),
   serf_lan: used('int', 'LAN gossip, UDP and TCP', { default: 8301 }),
   serf_wan: used(
     'int',
-    'WAN gossip, UDP and TCP; with federation through mesh gateways only servers of the same datacenter use it',
+    'WAN gossip, UDP and TCP. With federation through mesh gateways, only servers of the same datacenter use this port',
     { default: 8302 },
   ),
-  grpc: used('int', 'gRPC without TLS: Envoy gets its configuration here', { unset: '-1, with -dev 8502' }),
-  grpc_tls: used('int', 'The same with TLS', { unset: '8503, unless somebody has it' }),
+  grpc: used('int', 'Plaintext gRPC, which serves xDS to Envoy', { unset: '-1, with -dev 8502' }),
+  grpc_tls: used('int', 'gRPC over TLS, which serves xDS to Envoy', { unset: '8503, if that port is free' }),
   ...known(
     'sidecar_min_port:i sidecar_max_port:i expose_min_port:i expose_max_port:i ' + 'proxy_min_port:i proxy_max_port:i',
   ),
 }
 
 const LISTENER_ADDRESSES: KeyTable = {
-  http: used('string', 'HTTP; also Unix sockets, `unix:///path`', { unset: 'client_addr' }),
-  https: used('string', 'HTTPS; also Unix sockets', { unset: 'client_addr' }),
+  http: used('string', 'HTTP; also accepts Unix sockets as `unix:///path`', { unset: 'client_addr' }),
+  https: used('string', 'HTTPS; also accepts Unix sockets', { unset: 'client_addr' }),
   dns: used('string', 'DNS', { unset: 'client_addr' }),
-  grpc: used('string', 'gRPC without TLS; also Unix sockets', { unset: 'client_addr' }),
-  grpc_tls: used('string', 'gRPC with TLS; also Unix sockets', { unset: 'client_addr' }),
+  grpc: used('string', 'Plaintext gRPC; also accepts Unix sockets', { unset: 'client_addr' }),
+  grpc_tls: used('string', 'gRPC over TLS; also accepts Unix sockets', { unset: 'client_addr' }),
 }
 
 const TLS_LISTENER: KeyTable = {
-  ca_file: used('string', 'File with CA certificates, PEM', { reload: true }),
-  ca_path: used('string', 'Directory with CA certificates, PEM, in files named `*.pem` or `*.crt`', { reload: true }),
-  cert_file: used('string', 'File with the certificate, PEM', { reload: true }),
-  key_file: used('string', 'File with the key, PEM', { reload: true }),
-  verify_incoming: used('bool', 'Callers need a certificate of the CA', { default: false, reload: true }),
-  verify_outgoing: used('bool', 'Called servers need a certificate of the CA', { default: false, reload: true }),
-  tls_min_version: used('string', '`TLSv1_2` or `TLSv1_3`', { default: 'TLSv1_2', reload: true }),
-  tls_cipher_suites: used('string', "Cipher suites of TLS 1.2 by IANA's names, comma separated; TLS 1.3 has its own", {
-    reload: true,
-  }),
-}
-const VERIFY_SERVER_HOSTNAME = {
-  verify_server_hostname: used('bool', 'Called servers need the name `server.<datacenter>.<domain>`', {
+  ca_file: used('string', 'PEM file of CA certificates', { reload: true }),
+  ca_path: used('string', 'Directory of PEM CA certificates, in files named `*.pem` or `*.crt`', { reload: true }),
+  cert_file: used('string', 'PEM certificate file', { reload: true }),
+  key_file: used('string', 'PEM private key file', { reload: true }),
+  verify_incoming: used('bool', 'Require clients to present a certificate signed by the CA (mTLS)', {
     default: false,
     reload: true,
   }),
+  verify_outgoing: used('bool', 'On outgoing connections, require a server certificate signed by the CA', {
+    default: false,
+    reload: true,
+  }),
+  tls_min_version: used('string', 'Minimum TLS version: `TLSv1_2` or `TLSv1_3`', { default: 'TLSv1_2', reload: true }),
+  tls_cipher_suites: used(
+    'string',
+    'Comma-separated IANA names of the TLS 1.2 cipher suites; does not apply to TLS 1.3',
+    {
+      reload: true,
+    },
+  ),
+}
+const VERIFY_SERVER_HOSTNAME = {
+  verify_server_hostname: used(
+    'bool',
+    'On outgoing connections, require the name `server.<datacenter>.<domain>` in the server certificate',
+    {
+      default: false,
+      reload: true,
+    },
+  ),
 }
 
 function gossipKeys(timing: GossipTiming): KeyTable {
   return {
-    gossip_interval: used('duration', 'Time between two gossip rounds', { default: timing.gossipIntervalMs }),
-    gossip_nodes: used('int', 'Nodes that gossip is sent to in each round', { default: timing.gossipNodes }),
-    probe_interval: used('duration', 'Time between two probes', { default: timing.probeIntervalMs }),
-    probe_timeout: used('duration', 'Time to wait for an answer before other nodes are asked to probe', {
-      default: timing.probeTimeoutMs,
-    }),
-    retransmit_mult: used('int', 'Multiplier of how often a message is retransmitted', {
+    gossip_interval: used('duration', 'Interval between gossip rounds', { default: timing.gossipIntervalMs }),
+    gossip_nodes: used('int', 'Number of nodes to gossip to in each round', { default: timing.gossipNodes }),
+    probe_interval: used('duration', 'Interval between failure detection probes', { default: timing.probeIntervalMs }),
+    probe_timeout: used(
+      'duration',
+      'Time to wait for a probe response before requesting indirect probes from other nodes',
+      {
+        default: timing.probeTimeoutMs,
+      },
+    ),
+    retransmit_mult: used('int', 'Multiplier for the number of times a message is retransmitted', {
       default: timing.retransmitMult,
     }),
-    suspicion_mult: used('int', 'Multiplier of how long a node stays suspect before it is declared failed', {
+    suspicion_mult: used('int', 'Multiplier for the time a node stays suspect before it is declared failed', {
       default: timing.suspicionMult,
     }),
   }
 }
 
 const DNS: KeyTable = {
-  node_ttl: used('duration', 'TTL of node answers', { default: DNS_DEFAULTS.nodeTtlSeconds, reload: true }),
-  service_ttl: used('durations by name', 'TTL of service answers by name; `*` for all', { reload: true }),
-  only_passing: used('bool', 'Leave out instances in state warning, too', {
+  node_ttl: used('duration', 'TTL of node lookups', { default: DNS_DEFAULTS.nodeTtlSeconds, reload: true }),
+  service_ttl: used('durations by name', 'TTL of service lookups, by service name; `*` matches all services', {
+    reload: true,
+  }),
+  only_passing: used('bool', 'Also exclude instances with status warning', {
     default: DNS_DEFAULTS.onlyPassing,
     reload: true,
   }),
-  udp_answer_limit: used('int', 'Most answers in a UDP message', {
+  udp_answer_limit: used('int', 'Maximum number of records in a UDP answer', {
     default: DNS_DEFAULTS.udpAnswerLimit,
     reload: true,
   }),
-  a_record_limit: used('int', 'Most A or AAAA answers, 0 for all', {
+  a_record_limit: used('int', 'Maximum number of A or AAAA records in an answer; 0 means no limit', {
     default: DNS_DEFAULTS.aRecordLimit,
     reload: true,
   }),
-  enable_truncate: used('bool', 'Set TC on a shortened UDP answer', {
+  enable_truncate: used('bool', 'Set the TC flag on a truncated UDP answer', {
     default: DNS_DEFAULTS.enableTruncate,
     reload: true,
   }),
-  disable_compression: used('bool', 'Write names in full', { default: DNS_DEFAULTS.disableCompression, reload: true }),
-  recursor_timeout: used('duration', 'Time limit of a question to a recursor', {
+  disable_compression: used('bool', 'Disable DNS name compression', {
+    default: DNS_DEFAULTS.disableCompression,
+    reload: true,
+  }),
+  recursor_timeout: used('duration', 'Timeout of a query to a recursor', {
     default: DNS_DEFAULTS.recursorTimeoutMs,
     reload: true,
   }),
-  recursor_strategy: used('string', 'Order in which recursors are asked: `sequential` or `random`', {
+  recursor_strategy: used('string', 'Order in which recursors are queried: `sequential` or `random`', {
     default: DNS_DEFAULTS.recursorStrategy,
     reload: true,
   }),
-  enable_additional_node_meta_txt: used('bool', 'TXT records of node metadata in the additional section', {
+  enable_additional_node_meta_txt: used('bool', 'Include node metadata as TXT records in the additional section', {
     default: DNS_DEFAULTS.enableAdditionalNodeMetaTxt,
     reload: true,
   }),
@@ -111,82 +134,94 @@ const DNS: KeyTable = {
 }
 
 export const ADDRESS_KEYS: KeyTable = {
-  bind_addr: used('string', 'Address for RPC and gossip; an IP, or a template as all addresses: `{{ GetPrivateIP }}`', {
-    default: '0.0.0.0',
-  }),
-  advertise_addr: used('string', 'Address that other members of the datacenter are told', {
+  bind_addr: used(
+    'string',
+    'Bind address for RPC and gossip. Like all address settings, it can be an IP address or a template such as `{{ GetPrivateIP }}`',
+    {
+      default: '0.0.0.0',
+    },
+  ),
+  advertise_addr: used('string', 'Address advertised to other members of the datacenter', {
     unset: 'bind_addr; for 0.0.0.0 the first private IPv4 address, for :: the first public IPv6 address',
   }),
-  advertise_addr_wan: used('string', 'Address that other datacenters are told', { unset: 'advertise_addr' }),
+  advertise_addr_wan: used('string', 'Address advertised to other datacenters', { unset: 'advertise_addr' }),
   translate_wan_addrs: used(
     'bool',
-    'Show nodes and services of other datacenters at their WAN addresses, by HTTP and DNS',
+    'Return the WAN addresses of nodes and services in other datacenters, in HTTP and DNS responses',
     {
       default: false,
     },
   ),
-  client_addr: used('string', 'Addresses for HTTP and DNS, separated by blanks', { default: '127.0.0.1' }),
-  addresses: section('Addresses of single listeners', LISTENER_ADDRESSES),
-  unix_sockets: section('Files of Unix sockets', {
-    user: used('string', 'Owner: a name or a number', { unset: 'user of the server' }),
-    group: used('string', 'Group: a number', { unset: 'group of the server' }),
-    mode: used('string', 'Permission bits, such as "0660": who may write to the socket may use the API', {
-      unset: 'as the umask says',
+  client_addr: used('string', 'Space-separated bind addresses for HTTP and DNS', { default: '127.0.0.1' }),
+  addresses: section('Bind addresses of individual listeners', LISTENER_ADDRESSES),
+  unix_sockets: section('Ownership and permissions of Unix sockets', {
+    user: used('string', 'Owner, as a user name or UID', { unset: 'the server’s user' }),
+    group: used('string', 'Group, as a numeric GID', { unset: 'the server’s group' }),
+    mode: used('string', 'File mode, such as "0660". Anyone with write access to the socket can use the API', {
+      unset: 'determined by the umask',
     }),
   }),
-  ports: section('Ports; -1 is off, 0 any free one', PORTS),
-  serf_lan: used('string', 'Address for LAN gossip', { unset: 'bind_addr' }),
-  serf_wan: used('string', 'Address for WAN gossip', { unset: 'bind_addr' }),
+  ports: section('Ports. -1 disables a listener, and 0 selects any free port', PORTS),
+  serf_lan: used('string', 'Bind address for LAN gossip', { unset: 'bind_addr' }),
+  serf_wan: used('string', 'Bind address for WAN gossip', { unset: 'bind_addr' }),
 }
 
 export const GOSSIP_KEYS: KeyTable = {
   encrypt: used(
     'string',
-    'Gossip key: 16, 24 or 32 bytes in base64, the same in all datacenters; with one all gossip is encrypted',
+    'Gossip encryption key: 16, 24 or 32 bytes in base64, identical in all datacenters. If set, all gossip is encrypted',
     { secret: true },
   ),
-  serf_lan_allowed_cidrs: used('strings', 'Networks (`10.0.0.0/8`) from which LAN gossip is accepted; empty: all'),
-  serf_wan_allowed_cidrs: used('strings', 'Networks from which WAN gossip is accepted; empty: all'),
-  gossip_lan: section('Timings of LAN gossip', gossipKeys(TIMING.lan)),
-  gossip_wan: section('Timings of WAN gossip', gossipKeys(TIMING.wan)),
-  reconnect_timeout: used('duration', 'How long a failed member of the LAN pool is remembered', {
+  serf_lan_allowed_cidrs: used(
+    'strings',
+    'CIDRs (such as `10.0.0.0/8`) from which LAN gossip is accepted; empty allows all',
+  ),
+  serf_wan_allowed_cidrs: used('strings', 'CIDRs from which WAN gossip is accepted; empty allows all'),
+  gossip_lan: section('LAN gossip tuning', gossipKeys(TIMING.lan)),
+  gossip_wan: section('WAN gossip tuning', gossipKeys(TIMING.wan)),
+  reconnect_timeout: used('duration', 'How long a failed member stays in the LAN pool before it is removed', {
     default: TIMING.lan.reconnectTimeoutMs,
   }),
-  reconnect_timeout_wan: used('duration', 'How long a failed member of the WAN pool is remembered', {
+  reconnect_timeout_wan: used('duration', 'How long a failed member stays in the WAN pool before it is removed', {
     default: TIMING.wan.reconnectTimeoutMs,
   }),
 }
 
-/** Keys of TLS, with those of Consul's older versions. */
+/** The TLS keys, including Consul's legacy top-level keys. */
 export const TLS_KEYS: KeyTable = {
-  tls: section('TLS by interface; what an interface does not set comes from `defaults`', {
-    defaults: section('For all interfaces', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
-    internal_rpc: section('Between servers', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
+  tls: section('TLS settings per interface. Unset keys are inherited from `defaults`', {
+    defaults: section('Defaults for all interfaces', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
+    internal_rpc: section('RPC between servers', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
     https: section('HTTPS', TLS_LISTENER),
-    grpc: section("gRPC; without a certificate the server shows one of the mesh's authority, which it renews", {
-      ...TLS_LISTENER,
-      ...known('use_auto_cert:b'),
-    }),
+    grpc: section(
+      'gRPC. If no certificate is configured, the server uses one from the mesh CA and renews it automatically',
+      {
+        ...TLS_LISTENER,
+        ...known('use_auto_cert:b'),
+      },
+    ),
   }),
-  ca_file: used('string', 'Old: `tls.defaults.ca_file`', { reload: true }),
-  ca_path: used('string', 'Old: `tls.defaults.ca_path`', { reload: true }),
-  cert_file: used('string', 'Old: `tls.defaults.cert_file`', { reload: true }),
-  key_file: used('string', 'Old: `tls.defaults.key_file`', { reload: true }),
-  verify_incoming: used('bool', 'Old: `tls.defaults.verify_incoming`', { reload: true }),
-  verify_incoming_https: used('bool', 'Old: `tls.https.verify_incoming`', { reload: true }),
-  verify_incoming_rpc: used('bool', 'Old: `tls.internal_rpc.verify_incoming`', { reload: true }),
-  verify_outgoing: used('bool', 'Old: `tls.defaults.verify_outgoing`', { reload: true }),
-  verify_server_hostname: used('bool', 'Old: `tls.internal_rpc.verify_server_hostname`', { reload: true }),
-  tls_min_version: used('string', 'Old: `tls.defaults.tls_min_version`, also `tls12`', { reload: true }),
-  tls_cipher_suites: used('string', 'Old: `tls.defaults.tls_cipher_suites`', { reload: true }),
+  ca_file: used('string', 'Legacy name of `tls.defaults.ca_file`', { reload: true }),
+  ca_path: used('string', 'Legacy name of `tls.defaults.ca_path`', { reload: true }),
+  cert_file: used('string', 'Legacy name of `tls.defaults.cert_file`', { reload: true }),
+  key_file: used('string', 'Legacy name of `tls.defaults.key_file`', { reload: true }),
+  verify_incoming: used('bool', 'Legacy name of `tls.defaults.verify_incoming`', { reload: true }),
+  verify_incoming_https: used('bool', 'Legacy name of `tls.https.verify_incoming`', { reload: true }),
+  verify_incoming_rpc: used('bool', 'Legacy name of `tls.internal_rpc.verify_incoming`', { reload: true }),
+  verify_outgoing: used('bool', 'Legacy name of `tls.defaults.verify_outgoing`', { reload: true }),
+  verify_server_hostname: used('bool', 'Legacy name of `tls.internal_rpc.verify_server_hostname`', { reload: true }),
+  tls_min_version: used('string', 'Legacy name of `tls.defaults.tls_min_version`; also accepts `tls12`', {
+    reload: true,
+  }),
+  tls_cipher_suites: used('string', 'Legacy name of `tls.defaults.tls_cipher_suites`', { reload: true }),
 }
 
 export const DNS_KEYS: KeyTable = {
-  domain: used('string', 'DNS domain; the same in all datacenters', { default: DNS_DEFAULTS.domain }),
-  alt_domain: used('string', 'Second DNS domain'),
+  domain: used('string', 'DNS domain; must be identical in all datacenters', { default: DNS_DEFAULTS.domain }),
+  alt_domain: used('string', 'Additional DNS domain'),
   recursors: used(
     'strings',
-    'DNS servers that names outside of `domain` are forwarded to; the next is asked when one refuses or is slow',
+    'Upstream DNS servers for names outside `domain`. If a recursor refuses the query or times out, the next one is tried',
     { reload: true },
   ),
   dns_config: section('DNS', DNS),
@@ -194,16 +229,20 @@ export const DNS_KEYS: KeyTable = {
 
 export const HTTP_KEYS: KeyTable = {
   http_config: section('HTTP API', {
-    block_endpoints: used('strings', 'Paths that are refused, by prefix'),
-    response_headers: used('string map', 'Headers of every answer'),
-    allow_write_http_from: used('strings', 'Networks from which writes are accepted; empty: all'),
-    max_header_bytes: used('int', 'Most bytes of request headers; 0: 16384. A larger request gets status 431', {
-      default: 0,
-    }),
+    block_endpoints: used('strings', 'Path prefixes to block'),
+    response_headers: used('string map', 'Headers added to every response'),
+    allow_write_http_from: used('strings', 'CIDRs from which write requests are accepted; empty allows all'),
+    max_header_bytes: used(
+      'int',
+      'Maximum size of the request headers, in bytes; 0 means 16384. Larger requests get status 431',
+      {
+        default: 0,
+      },
+    ),
     ...known('use_cache:b'),
   }),
   ui_config: section('Web interface', {
-    enabled: used('bool', 'Serve it at `/ui/`', { default: true }),
+    enabled: used('bool', 'Serve the web interface at `/ui/`', { default: true }),
     ...known(
       'dir:s content_path:s metrics_provider:s metrics_provider_files:l metrics_provider_options_json:s ' +
         'dashboard_url_templates:m',
@@ -213,5 +252,5 @@ export const HTTP_KEYS: KeyTable = {
       add_headers: knownSection(known('name:s value:s'), 'objects'),
     }),
   }),
-  ui: used('bool', 'Old: `ui_config.enabled`', { default: true }),
+  ui: used('bool', 'Legacy name of `ui_config.enabled`', { default: true }),
 }

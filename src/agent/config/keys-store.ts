@@ -1,34 +1,36 @@
-/** Keys of the store: where a server's data is kept. Hanse's own; Consul has no such section. */
+/**
+ * Configuration keys for the storage engine. This section is specific to Hanse and does not exist in Consul.
+ */
 import { type KeyTable, section, used } from './spec.ts'
 
 export const STORE_KEYS: KeyTable = {
-  store: section('Where the data of the datacenter is kept', {
-    engine: used('string', '`sqlite` (one server), or `etcd` (one or several)', {
+  store: section('Storage of the datacenter’s state', {
+    engine: used('string', '`sqlite` (single server) or `etcd` (one or more servers; required for high availability)', {
       unset:
-        '`etcd` with `store.etcd.endpoints`, with a `bootstrap_expect` of 2 or more, and with `retry_join` but no `bootstrap_expect`; otherwise `sqlite`. A data directory that has data keeps its engine',
+        '`etcd` if `store.etcd.endpoints` is set, if `bootstrap_expect` is 2 or more, or if `retry_join` is set without `bootstrap_expect`; otherwise `sqlite`. A data directory with existing data keeps its engine',
     }),
-    etcd: section('An etcd that you run, or one member beside each server', {
-      endpoints: used(
-        'strings',
-        'Client URLs of an etcd that you run; without them each server runs a member of its own',
-      ),
-      prefix: used('string', 'Prefix of all keys of this datacenter', { unset: '"hanse/<datacenter>/"' }),
-      ca_file: used('string', 'CA that signed the certificates of the etcd that you run (PEM)'),
-      cert_file: used('string', 'Client certificate of this server for that etcd (PEM)'),
-      key_file: used('string', 'Its private key (PEM)'),
-      server_name: used('string', 'Name in the certificates of that etcd, where it is not the host of the endpoint'),
-      binary: used(
+    etcd: section('An external etcd cluster that you operate, or a managed etcd with one member next to each server', {
+      endpoints: used('strings', 'Client URLs of an external etcd. If omitted, each server runs a managed etcd member'),
+      prefix: used('string', 'Key prefix for this datacenter', { unset: '"hanse/<datacenter>/"' }),
+      ca_file: used('string', 'CA certificate of the external etcd (PEM)'),
+      cert_file: used('string', 'Client certificate for the external etcd (PEM)'),
+      key_file: used('string', 'Private key of the client certificate (PEM)'),
+      server_name: used(
         'string',
-        'Program of etcd, 3.4 or newer, for the member beside the server; a name is looked up in `PATH`',
+        'Server name in the external etcd’s certificates, if it differs from the endpoint’s host',
+      ),
+      binary: used('string', 'etcd binary (3.4 or newer) for the managed etcd. A bare name is looked up in `PATH`', {
+        default: 'etcd',
+      }),
+      advertise_host: used(
+        'string',
+        'IP address or DNS name that this server’s etcd member advertises to the other members',
         {
-          default: 'etcd',
+          unset: 'advertise_addr',
         },
       ),
-      advertise_host: used('string', 'Address or DNS name at which other members reach the one of this server', {
-        unset: 'advertise_addr',
-      }),
-      client_port: used('int', 'Client port of the member beside the server', { default: 2379 }),
-      peer_port: used('int', 'Peer port of the member beside the server', { default: 2380 }),
+      client_port: used('int', 'Client port of the managed etcd member', { default: 2379 }),
+      peer_port: used('int', 'Peer port of the managed etcd member', { default: 2380 }),
     }),
   }),
 }

@@ -1,5 +1,5 @@
 /**
- * Every configuration key: Consul's names, what Hanse does with each. See spec.ts for the form of a row.
+ * The table of all configuration keys, with Consul's names and Hanse's behaviour. spec.ts defines the row format.
  *
  * Source: the public configuration reference of Consul 1.21.
  */
@@ -17,77 +17,92 @@ import { WATCH_KEYS } from './keys-watches.ts'
 import { always, type KeyTable, known, section, used } from './spec.ts'
 
 const IDENTITY_KEYS: KeyTable = {
-  datacenter: used('string', 'Name of the datacenter: a-z, 0-9, `-`, `_`', { default: 'dc1' }),
+  datacenter: used('string', 'Name of the datacenter, consisting of a-z, 0-9, `-` and `_`', { default: 'dc1' }),
   primary_datacenter: used(
     'string',
-    'Datacenter that has the certificate authority, and where config entries and global ACLs are written',
+    'Datacenter that holds the root CA and is authoritative for config entries and global ACL objects',
     { unset: 'datacenter' },
   ),
   node_name: used('string', 'Name of the node, unique in the datacenter', { unset: 'host name' }),
-  node_id: used('string', 'UUID of the node', { unset: 'made once, kept in the data directory' }),
-  node_meta: used('string map', 'Metadata of the node'),
-  data_dir: used('string', 'Directory for state; required unless -dev'),
-  server: used('bool', 'Run a server, as `-dev` does; false is refused', { default: false }),
-  bootstrap: used('bool', 'The only server of its datacenter', { default: false }),
-  bootstrap_expect: used('int', 'Number of servers that found the datacenter together', { default: 0 }),
-  leave_on_terminate: used('bool', 'Leave on SIGTERM', { default: false }),
-  rejoin_after_leave: used('bool', 'Join the known members again after a leave', { default: false }),
-  pid_file: used('string', 'File for the process id'),
-  auto_reload_config: used('bool', 'Reload whenever a file of the configuration, a certificate or a key changes', {
+  node_id: used('string', 'UUID of the node', { unset: 'generated once and stored in the data directory' }),
+  node_meta: used('string map', 'Node metadata'),
+  data_dir: used('string', 'Directory for persistent state; required except with -dev'),
+  server: used('bool', 'Run as a server (implied by `-dev`). Must be true, because Hanse has no client mode', {
+    default: false,
+  }),
+  bootstrap: used('bool', 'Bootstrap the datacenter with this single server', { default: false }),
+  bootstrap_expect: used('int', 'Number of servers that bootstrap the datacenter together', { default: 0 }),
+  leave_on_terminate: used('bool', 'Leave the gossip pools gracefully on SIGTERM', { default: false }),
+  rejoin_after_leave: used('bool', 'Rejoin the previously known members when restarting after a leave', {
+    default: false,
+  }),
+  pid_file: used('string', 'File to write the process ID to'),
+  auto_reload_config: used('bool', 'Reload automatically when a configuration, certificate or key file changes', {
     default: false,
   }),
 }
 
 const AUTOPILOT_KEYS: KeyTable = {
-  autopilot: section('What the leader does about dead servers, until `operator autopilot set-config` changes it', {
-    cleanup_dead_servers: used('bool', 'Remove dead servers once enough others are alive', { default: true }),
-    last_contact_threshold: used(
-      'duration',
-      "Kept and shown for Consul's tools; the health of a server does not depend on it",
-      { default: 200 },
-    ),
-    max_trailing_logs: used('int', 'Likewise', { default: 250 }),
-    min_quorum: used('int', 'Fewest servers that must remain when dead ones are removed', { default: 0 }),
-    server_stabilization_time: used(
-      'duration',
-      'How long a server must have been alive, or failed, before that counts',
-      { default: 10_000 },
-    ),
-    ...known('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
-  }),
+  autopilot: section(
+    'Initial settings for the leader’s cleanup of dead servers; change them later with `operator autopilot set-config`',
+    {
+      cleanup_dead_servers: used('bool', 'Remove dead servers once enough other servers are alive', { default: true }),
+      last_contact_threshold: used(
+        'duration',
+        'Stored for compatibility with Consul’s tools; does not affect server health',
+        { default: 200 },
+      ),
+      max_trailing_logs: used('int', 'Stored for compatibility with Consul’s tools; does not affect server health', {
+        default: 250,
+      }),
+      min_quorum: used('int', 'Minimum number of servers that must remain when dead servers are removed', {
+        default: 0,
+      }),
+      server_stabilization_time: used(
+        'duration',
+        'How long a server must be alive, or failed, before autopilot acts on that state',
+        { default: 10_000 },
+      ),
+      ...known('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
+    },
+  ),
 }
 
 const JOIN_KEYS: KeyTable = {
-  start_join: used('strings', 'Addresses of LAN members to join, tried once at start; a failure is logged'),
+  start_join: used('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
   retry_join: used(
     'strings',
-    'Addresses of LAN members to join, tried until one answers and stays for `retry_interval`',
+    'Addresses of LAN members to join, retried until a join succeeds and the member stays for `retry_interval`',
   ),
-  retry_interval: used('duration', 'Longest pause between two attempts of `retry_join`; the first pauses are shorter', {
+  retry_interval: used('duration', 'Maximum backoff between `retry_join` attempts; the first retries come sooner', {
     default: 30_000,
   }),
-  retry_max: used('int', 'Give up after the time that this many attempts take at `retry_interval`; 0: never', {
+  retry_max: used('int', 'Give up joining after `retry_max` × `retry_interval`; 0 retries forever', {
     default: 0,
   }),
-  primary_gateways: used('strings', 'In a secondary: `host:port` of mesh gateways of the primary'),
-  auto_encrypt: section('Certificates for client agents of Consul', {
-    allow_tls: used('bool', 'Issue them to agents that have `auto_encrypt.tls`; turns `connect.enabled` on', {
+  primary_gateways: used('strings', 'In a secondary: `host:port` of the primary’s mesh gateways'),
+  auto_encrypt: section('Automatic TLS certificates for Consul client agents', {
+    allow_tls: used('bool', 'Issue certificates to agents that set `auto_encrypt.tls`. Implies `connect.enabled`', {
       default: false,
     }),
-    tls: always(false, 'it asks servers for the certificate of a client agent, and Hanse runs servers only'),
+    tls: always(false, 'this setting requests a certificate for a client agent, and Hanse runs only as a server'),
     ...known('dns_san:l ip_san:l'),
   }),
   connect: section('Service mesh', {
-    enabled: used('bool', 'Run the service mesh: certificates, intentions, proxies', { default: true }),
-    enable_mesh_gateway_wan_federation: used('bool', 'Datacenters reach each other through mesh gateways only', {
-      default: false,
-    }),
-    ca_provider: used('string', 'Provider of the certificate authority; only `consul`, the built-in one', {
+    enabled: used('bool', 'Enable the service mesh: CA, intentions and proxies', { default: true }),
+    enable_mesh_gateway_wan_federation: used(
+      'bool',
+      'Route all traffic between datacenters through mesh gateways (WAN federation)',
+      {
+        default: false,
+      },
+    ),
+    ca_provider: used('string', 'CA provider; only the built-in `consul` provider is supported', {
       default: DEFAULT_CONFIGURATION.Provider,
     }),
     ca_config: used(
       'any',
-      'In the primary: the first configuration of its certificate authority; `connect ca set-config` changes it later. `cluster_id` names the trust domain',
+      'In the primary: the initial CA configuration; change it later with `connect ca set-config`. `cluster_id` names the trust domain',
       {
         secret: true,
       },
@@ -98,24 +113,30 @@ const JOIN_KEYS: KeyTable = {
 
 const LOG_KEYS: KeyTable = {
   log_level: used('string', '`trace`, `debug`, `info`, `warn`, `error`', { default: 'info', reload: true }),
-  log_json: used('bool', 'Log lines as JSON', { default: false }),
-  log_file: used('string', 'Log also to this file'),
-  log_rotate_bytes: used('int', 'Rotate the file before it grows beyond this size; 0: no limit', { default: 0 }),
-  log_rotate_duration: used('duration', 'Rotate the file when it is older than this; 0: no limit', {
+  log_json: used('bool', 'Write logs in JSON format', { default: false }),
+  log_file: used('string', 'Also write logs to this file'),
+  log_rotate_bytes: used('int', 'Rotate the log file before it exceeds this size; 0 means no limit', { default: 0 }),
+  log_rotate_duration: used('duration', 'Rotate the log file when it is older than this; 0 means no limit', {
     default: 86_400_000,
   }),
-  log_rotate_max_files: used('int', 'Rotated files to keep; 0: all, -1: none', { default: 0 }),
+  log_rotate_max_files: used('int', 'Number of rotated log files to retain; 0 retains all, and -1 retains none', {
+    default: 0,
+  }),
   telemetry: section('Metrics', {
-    prometheus_retention_time: used('duration', 'How long metrics are kept for Prometheus; `0s` turns its format off', {
-      default: 0,
-    }),
-    statsd_address: used('string', 'Send metrics to this server of statsd (`host:port`, UDP) every 10 seconds'),
+    prometheus_retention_time: used(
+      'duration',
+      'How long metrics are retained for Prometheus; `0s` disables the Prometheus format',
+      {
+        default: 0,
+      },
+    ),
+    statsd_address: used('string', 'Send metrics to this statsd server (`host:port`, UDP) every 10 seconds'),
     dogstatsd_addr: used(
       'string',
-      'The same for a server that knows tags: an agent of Datadog, Telegraf. Labels are tags there, not parts of names',
+      'Send metrics to this DogStatsD server, such as a Datadog agent or Telegraf. Labels are sent as tags instead of as name segments',
     ),
-    dogstatsd_tags: used('strings', 'Tags of all metrics that are sent to `dogstatsd_addr`, as `env:prod`'),
-    disable_hostname: used('bool', 'Leave the name of the machine out of the gauges that `statsd_address` gets', {
+    dogstatsd_tags: used('strings', 'Tags added to all metrics sent to `dogstatsd_addr`, such as `env:prod`'),
+    disable_hostname: used('bool', 'Omit the host name from the gauges sent to `statsd_address`', {
       default: false,
     }),
     ...known(
@@ -131,53 +152,59 @@ const LOG_KEYS: KeyTable = {
 
 const LIMIT_KEYS: KeyTable = {
   limits: section('Limits', {
-    http_max_conns_per_client: used('int', 'HTTP connections, and gRPC connections, per client address; 0: no limit', {
-      default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
-    }),
-    https_handshake_timeout: used('duration', 'Time for a TLS handshake of HTTPS', { default: 5000 }),
-    rpc_handshake_timeout: used('duration', 'Time for a TLS handshake on the server port', {
+    http_max_conns_per_client: used(
+      'int',
+      'Maximum HTTP connections, and maximum gRPC connections, per client address; 0 means no limit',
+      {
+        default: DEFAULT_MAX_CONNECTIONS_PER_CLIENT,
+      },
+    ),
+    https_handshake_timeout: used('duration', 'TLS handshake timeout for HTTPS', { default: 5000 }),
+    rpc_handshake_timeout: used('duration', 'TLS handshake timeout on the server RPC port', {
       default: SERVER_PORT_LIMITS.handshakeTimeoutMs,
     }),
-    rpc_client_timeout: used('duration', 'Time limit of a call to another datacenter, blocking queries excepted', {
+    rpc_client_timeout: used('duration', 'Timeout of an RPC to another datacenter, except blocking queries', {
       default: DEFAULT_WAITS.callMs,
     }),
     rpc_max_conns_per_client: used(
       'int',
-      'Connections to the server port per client address, or per certificate of the CA; 0: no limit',
+      'Maximum connections to the server RPC port per client address, or per CA-signed client certificate; 0 means no limit',
       { default: SERVER_PORT_LIMITS.connectionsPerClient },
     ),
-    kv_max_value_size: used('int', `Largest KV value, in bytes; ${kvs.MOST_VALUE_BYTES} at most`, {
+    kv_max_value_size: used('int', `Maximum size of a KV value, in bytes; at most ${kvs.MOST_VALUE_BYTES}`, {
       default: kvs.DEFAULT_MAX_VALUE_BYTES,
     }),
-    txn_max_req_len: used('int', 'Largest transaction, in bytes', { default: DEFAULT_TXN_MAX_BYTES }),
+    txn_max_req_len: used('int', 'Maximum size of a transaction, in bytes', { default: DEFAULT_TXN_MAX_BYTES }),
     ...known('rpc_rate:f rpc_max_burst:i'),
     request_limits: { kind: 'object', status: 'known', keys: known('mode:s read_rate:f write_rate:f') },
   }),
   performance: section('Timing', {
-    leave_drain_time: used('duration', 'How long open requests may take to finish during a leave', { default: 5000 }),
+    leave_drain_time: used('duration', 'How long in-flight requests may take to finish during a leave', {
+      default: 5000,
+    }),
     reader_threads: used(
       'int',
-      'Most threads that serve cached HTTP and DNS reads. They run from the start and whenever reads repeat, as many as memory allows; 0: none',
+      'Maximum number of worker threads that serve cached HTTP and DNS reads. If set, the workers run from startup and whenever reads repeat, as far as memory allows; 0 disables them',
       { unset: 'one per additional core, up to 15, while such reads keep the server busy' },
     ),
     http_fast_path: used(
       'bool',
-      "Serve simple and repeated HTTP requests without Node's HTTP parser. When false, or on an untested version of Node, Node parses every request and reader threads serve only DNS",
+      "Serve simple, repeated HTTP requests on a fast path that bypasses Node's HTTP parser. If false, or on an untested Node version, Node parses every request and worker threads serve only DNS",
       { default: true },
     ),
     ...known('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
   }),
-  default_query_time: used('duration', 'How long a blocking query waits that does not say', {
+  default_query_time: used('duration', 'Wait time of a blocking query that does not specify one', {
     default: DEFAULT_WAITS.defaultMs,
   }),
-  max_query_time: used('duration', 'Longest time that a blocking query may wait', { default: DEFAULT_WAITS.maxMs }),
-  session_ttl_min: used('duration', 'Shortest TTL that a session may have', { default: session.DEFAULT_MIN_TTL_MS }),
+  max_query_time: used('duration', 'Maximum wait time of a blocking query', { default: DEFAULT_WAITS.maxMs }),
+  session_ttl_min: used('duration', 'Minimum session TTL', { default: session.DEFAULT_MIN_TTL_MS }),
   disable_coordinates: used(
     'bool',
-    'Do not publish the network coordinate of this node: `?near=` cannot sort it, and `hanse rtt` does not know it',
+    'Do not publish this node’s network coordinate. `?near=` and `hanse rtt` then cannot use the node',
     { default: false },
   ),
-  disable_keyring_file: used('bool', 'Do not keep gossip keys on disk; each start begins with `encrypt`', {
+  disable_keyring_file: used('bool', 'Do not persist the gossip keyring; each start uses only the `encrypt` key', {
     default: false,
   }),
 }
@@ -185,27 +212,25 @@ const LIMIT_KEYS: KeyTable = {
 const CHECK_SETTINGS: KeyTable = {
   check_update_interval: used(
     'duration',
-    'Least time between two updates of the catalog for a check whose output alone has changed',
+    'Minimum interval between catalog updates for a check if only its output has changed',
     { default: 300_000 },
   ),
-  check_output_max_size: used('int', 'Longest check output that is kept, in bytes; 32768 at most', {
+  check_output_max_size: used('int', 'Maximum size of the stored check output, in bytes; at most 32768', {
     default: DEFAULT_OUTPUT_BYTES,
   }),
-  enable_local_script_checks: used('bool', 'Allow checks in the configuration to run programs', { default: false }),
+  enable_local_script_checks: used('bool', 'Allow script checks defined in configuration files', { default: false }),
   enable_script_checks: used(
     'bool',
-    'Allow checks registered over HTTP to run programs, too: whoever may register a check can then run anything as the user of the agent',
+    'Also allow script checks registered through the HTTP API. Anyone who can register a check can then run arbitrary commands as the agent’s user',
     { default: false },
   ),
-  enable_agent_tls_for_checks: used(
-    'bool',
-    'Checks that speak TLS show the certificate of `tls.internal_rpc` and trust its CA',
-    { default: false },
-  ),
-  discard_check_output: used('bool', 'Do not keep the output of checks', { default: false, reload: true }),
+  enable_agent_tls_for_checks: used('bool', 'TLS checks present the `tls.internal_rpc` certificate and trust its CA', {
+    default: false,
+  }),
+  discard_check_output: used('bool', 'Do not store check output', { default: false, reload: true }),
 }
 
-/** All keys by theme, as docs/configuration.md shows them. */
+/** All keys grouped by topic, in the order of docs/configuration.md. */
 export const CONFIG_THEMES: Readonly<Record<string, KeyTable>> = {
   'Datacenter and node': IDENTITY_KEYS,
   'Joining and federation': JOIN_KEYS,
@@ -221,16 +246,16 @@ export const CONFIG_THEMES: Readonly<Record<string, KeyTable>> = {
   'Limits and timing': LIMIT_KEYS,
   'Running health checks': CHECK_SETTINGS,
   'Watches and config entries': {
-    watches: section('Programs or URLs that are called whenever a watched object changes', WATCH_KEYS, 'objects', {
+    watches: section('Commands or URLs to invoke whenever watched data changes', WATCH_KEYS, 'objects', {
       reload: true,
     }),
-    config_entries: section('Config entries that the datacenter begins with', {
-      bootstrap: used('any', 'Entries that the leader of the primary writes unless they exist', { reload: true }),
+    config_entries: section('Initial config entries of the datacenter', {
+      bootstrap: used('any', 'Entries that the primary’s leader creates if they do not exist', { reload: true }),
     }),
   },
 }
 
-/** All keys; `CONFIG_KEYS.ports.keys.http` is a row. */
+/** All keys. For example, `CONFIG_KEYS.ports.keys.http` is one row. */
 export const CONFIG_KEYS: KeyTable = {
   ...Object.assign({}, ...Object.values(CONFIG_THEMES)),
   service: section('A service', SERVICE_KEYS, 'objects', { reload: true }),

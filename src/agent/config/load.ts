@@ -1,8 +1,10 @@
 /**
- * Configuration of an agent: flags and files in → one frozen value, or every problem at once.
+ * Loads an agent's configuration from flags and files. The result is one frozen value, or an error that lists every
+ * problem.
  *
- * Order, as in Consul: defaults, -dev, files and directories as given, -hcl, -value-file, flags. Later scalars win, lists
- * grow. Only files.ts touches disk and machine, and nothing reads the environment.
+ * Precedence is the same as in Consul: defaults, -dev, files and directories in the given order, -hcl, -value-file,
+ * flags. Later scalars win and lists are concatenated. Only files.ts does I/O, and environment variables are never
+ * read.
  */
 
 import { buildConfig } from './build.ts'
@@ -20,29 +22,29 @@ import { validateConfig } from './validate.ts'
 import { validateDefinitions } from './validate-definitions.ts'
 
 export interface LoadConfigInput {
-  /** Arguments of `agent`, without its name. */
+  /** The arguments of `hanse agent`, without the command name. */
   readonly args?: readonly string[]
-  /** Files and directories before those of `args`, as `validate` takes them. */
+  /** Files and directories to load before those in `args`. Used by `hanse validate`. */
   readonly paths?: readonly string[]
-  /** Format of files whose name does not tell; a `-config-format` of `args` wins. */
+  /** Format of files without a known extension. `-config-format` in `args` takes precedence. */
   readonly format?: 'json' | 'hcl'
-  /** Host name and addresses; those of this machine when missing. */
+  /** Host name and addresses. Defaults to this host. */
   readonly machine?: Machine
 }
 
-/** A configuration that was read and is valid. */
+/** A loaded and validated configuration. */
 export interface LoadedConfig {
   readonly config: RuntimeConfig
-  /** Lines to show at start, in order. */
+  /** Warnings to print at startup, in order. */
   readonly warnings: readonly string[]
-  /** Files and directories that it was read from, and those that it names and a reload reads again. */
+  /** The source files and directories, plus the referenced files that a reload reads again. */
   readonly files: readonly string[]
 }
 
-/** The place of keys that `-dev` sets, for messages. */
+/** The source name used in messages for keys that `-dev` sets. */
 const DEV_SOURCE = 'flag -dev'
 
-/** What -dev sets before files and flags: one server on loopback that forgets everything. */
+/** Defaults that -dev applies before files and flags: a single server on loopback without persistence. */
 const DEV_DEFAULTS: TextObject = {
   server: true,
   bootstrap: true,
@@ -57,9 +59,9 @@ const DEV_DEFAULTS: TextObject = {
 }
 
 /**
- * Loads, merges, checks and freezes the configuration.
+ * Loads, merges, validates and freezes the configuration.
  *
- * @throws HanseError CONFIG_* (several problems at once: CONFIG_SEVERAL), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
+ * @throws HanseError CONFIG_* (CONFIG_SEVERAL for multiple problems), HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
  */
 export function loadConfig(input: LoadConfigInput): LoadedConfig {
   const warnings: string[] = []
@@ -102,15 +104,18 @@ export function loadConfig(input: LoadConfigInput): LoadedConfig {
   return { config: deepFreeze(config), warnings, files: [...files] }
 }
 
-/** The certificates and keys that a reload reads. */
+/** Returns the certificate and key files that a reload reads. */
 function namedFiles({ tls, store }: RuntimeConfig): string[] {
   const ofEtcd = store.kind === 'named-etcd' ? [store.caFile, store.certFile, store.keyFile] : []
   return [...Object.values(tls).flatMap((each) => [each.caFile || each.caPath, each.certFile, each.keyFile]), ...ofEtcd]
 }
 
-const ANYBODY_BOOTSTRAPS = 'anybody could make the first management token'
+const ANYBODY_BOOTSTRAPS = 'anyone could bootstrap the ACL system'
 
-/** Keys whose absence opens something, with what it opens. Without any other token there are only fewer rights. */
+/**
+ * Keys that leave the server less secure if they are empty, with the consequence. Any other missing token only reduces
+ * permissions.
+ */
 const OPEN_WITHOUT: ReadonlyMap<string, string> = new Map([
   ['encrypt', 'gossip would not be encrypted'],
   ['acl.tokens.initial_management', ANYBODY_BOOTSTRAPS],
@@ -118,21 +123,21 @@ const OPEN_WITHOUT: ReadonlyMap<string, string> = new Map([
   ['acl_master_token', ANYBODY_BOOTSTRAPS],
 ])
 
-/** An empty file of -value-file is mostly a secret that was not delivered. */
+/** Reports an empty -value-file, which usually means that a secret was not delivered. */
 function noteEmptyValue(key: string, { file, problems, warnings }: DecodeContext): void {
   const opened = OPEN_WITHOUT.get(key)
   if (opened === undefined) warnings.push(`Key "${key}" has no value: its file "${file}" is empty`)
   else
-    problems.add(configError('CONFIG_INVALID_VALUE', { key, place: file, problem: `the file is empty, and ${opened}` }))
+    problems.add(configError('CONFIG_INVALID_VALUE', { key, place: file, problem: `the file is empty, so ${opened}` }))
 }
 
-/** Wildcard addresses, by which nobody reaches a server. */
+/** Wildcard addresses, which cannot be advertised. */
 const ANY_ADDRESSES: ReadonlySet<unknown> = new Set(['0.0.0.0', '::'])
 
-/** What -dev sets by itself gives way to what a user wrote. */
+/** Removes the -dev defaults that conflict with explicit settings. */
 function applyExclusions(tree: Tree, dev: boolean): void {
   const isOwn = (key: string) => placeOf(tree, key).startsWith(DEV_SOURCE)
-  // Others reach a server where it listens.
+  // Advertise the explicitly configured bind address instead of loopback.
   if (dev && isOwn('advertise_addr') && !isOwn('bind_addr') && !ANY_ADDRESSES.has(tree['bind_addr'])) {
     delete tree['advertise_addr']
   }

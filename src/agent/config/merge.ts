@@ -1,9 +1,10 @@
 /**
- * Trees of several sources → one: later scalars win, lists grow, objects merge. As Consul does with its files.
+ * Merges the trees of several configuration sources as Consul does: later scalars win, lists are concatenated, and
+ * objects are merged.
  */
 import { placeOf, setPlace, type Tree, type TreeValue } from './tree.ts'
 
-/** Merges `from` into `into`, which is changed. */
+/** Merges `from` into `into`, in place. */
 export function mergeInto(into: Tree, from: Tree): void {
   for (const [key, value] of Object.entries(from)) {
     into[key] = mergeValue(into[key], value)
@@ -11,7 +12,7 @@ export function mergeInto(into: Tree, from: Tree): void {
   }
 }
 
-/** What a key holds that is given again. */
+/** Returns the merged value of a key that is set again. */
 export function mergeValue(before: TreeValue | undefined, value: TreeValue): TreeValue {
   if (Array.isArray(value)) return Array.isArray(before) ? [...before, ...value] : [...value]
   if (typeof value !== 'object') return value

@@ -1,16 +1,16 @@
 /**
- * Typed reads from the merged tree, by path. What is not set has the default of the table of keys.
+ * Typed accessors for the merged configuration tree. Unset keys return the default from the key table.
  */
 import { parseDuration } from '#base'
 import type { KeySpec, KeyTable } from './spec.ts'
 import { placeOf, type Tree, type TreeValue } from './tree.ts'
 
-/** The merged tree with reads by path (`tls.defaults.ca_file`). */
+/** Reads values from the merged tree by dotted path, such as `tls.defaults.ca_file`. */
 export class TreeReader {
   readonly #root: Tree
   readonly #keys: KeyTable
 
-  /** @param keys - the table of the keys that the tree may have, which names their defaults */
+  /** @param keys - the key table, which supplies the defaults */
   constructor(root: Tree, keys: KeyTable) {
     this.#root = root
     this.#keys = keys
@@ -29,7 +29,7 @@ export class TreeReader {
     return this.get(path) !== undefined
   }
 
-  /** Where the value came from, for messages. */
+  /** Returns the source position of a value, for messages. */
   place(path: string): string {
     const keys = path.split('.')
     const last = keys.pop() ?? ''
@@ -37,37 +37,37 @@ export class TreeReader {
     return typeof holder === 'object' && !Array.isArray(holder) ? placeOf(holder, last) : 'its default'
   }
 
-  /** The text that is set, or undefined where none is: defaults do not count. */
+  /** Returns the explicitly set string, or undefined. Ignores defaults. */
   string(path: string): string | undefined {
     const value = this.get(path)
     return typeof value === 'string' ? value : undefined
   }
 
-  /** The text that is set, else the default, else the empty text. Blanks alone are no text. */
+  /** Returns the string, falling back to the default and then to ''. A whitespace-only value counts as unset. */
   text(path: string): string {
     const given = this.string(path) ?? ''
     return given.trim() === '' ? String(this.#default(path) ?? '') : given
   }
 
-  /** @param otherwise - what counts instead of the default */
+  /** @param otherwise - fallback that replaces the table's default */
   bool(path: string, otherwise = this.#default(path) === true): boolean {
     const value = this.get(path)
     return typeof value === 'boolean' ? value : otherwise
   }
 
-  /** @param otherwise - what counts instead of the default */
+  /** @param otherwise - fallback that replaces the table's default */
   number(path: string, otherwise = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
     return typeof value === 'number' ? value : otherwise
   }
 
-  /** A duration in milliseconds. @param otherwiseMs - what counts instead of the default */
+  /** Returns a duration in milliseconds. @param otherwiseMs - fallback that replaces the table's default */
   durationMs(path: string, otherwiseMs = Number(this.#default(path) ?? 0)): number {
     const value = this.get(path)
     return typeof value === 'string' ? durationMs(value) : otherwiseMs
   }
 
-  /** A duration in milliseconds for which zero and less stand for the default. */
+  /** Returns a duration in milliseconds, using the default if the value is zero or negative. */
   timeoutMs(path: string): number {
     const given = this.durationMs(path)
     return given > 0 ? given : Number(this.#default(path) ?? 0)
@@ -97,7 +97,7 @@ export class TreeReader {
   }
 }
 
-/** A duration text that decoding has accepted, in milliseconds. */
+/** Converts an already validated duration string to milliseconds. */
 export function durationMs(text: string): number {
   return (parseDuration(text) ?? 0) / 1e6
 }

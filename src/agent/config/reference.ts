@@ -1,7 +1,7 @@
 /**
- * docs/configuration.md, made from the key table. A test holds the file equal to this, so it cannot go stale.
+ * Generates docs/configuration.md from the key table. A test fails if the file is out of date.
  *
- * To write it anew: `node src/agent/config/reference.ts > docs/configuration.md` with the pinned Node.
+ * To regenerate it, run `node src/agent/config/reference.ts > docs/configuration.md` with the pinned Node version.
  */
 import { CONFIG_KEYS, CONFIG_THEMES } from './keys.ts'
 import { CHECK_KEYS, SERVICE_CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
@@ -9,38 +9,40 @@ import type { KeySpec, KeyTable } from './spec.ts'
 
 const INTRODUCTION = `# Configuration
 
-An agent reads its configuration from files in JSON or HCL (\`-config-file\`, \`-config-dir\`) and from flags. The keys are
-Consul's. \`hanse validate FILE\` checks a file without starting anything.
+An agent reads its configuration from JSON or HCL files (\`-config-file\`, \`-config-dir\`) and from flags. The keys have the same
+names as in Consul. \`hanse validate FILE\` checks a file without starting anything.
 
-- **Order**: defaults, \`-dev\`, files and directories as they are given (in a directory the \`.json\` and \`.hcl\` files by
-  name), \`-hcl\`, flags. Where two set the same key, the later one wins; lists are joined and objects merged.
-- **A key twice in one file** (in JSON, or in two spellings such as \`acl\` and \`ACL\`) gets a warning with both lines. Sections
-  are merged as those of two files are; of lists, services, checks and single values the second counts.
-- **Unknown keys** are errors, with file, line and the nearest known key. Keys that Consul has and Hanse does not use are
+- **Precedence**, from lowest to highest: defaults, \`-dev\`, files and directories in the given order, \`-hcl\`, flags. Within a
+  directory, the \`.json\` and \`.hcl\` files load in name order. A later value replaces an earlier one, except that lists are
+  concatenated and objects are merged.
+- **Duplicate keys in one file** (in JSON, or in two spellings such as \`acl\` and \`ACL\`) cause a warning that shows both lines.
+  Duplicate sections are merged. For lists, services, checks and single values, the second occurrence wins.
+- **Unknown keys** are errors, reported with the file, the line and the closest known key. Consul keys that Hanse ignores cause
   warnings; the last section lists them. All problems are reported at once.
-- **Durations** are text with a unit: \`"500ms"\`, \`"30s"\`, \`"1h30m"\`. Sizes are in bytes.
-- **Addresses** may be templates that find them on the machine: \`{{ GetInterfaceIP "eth0" }}\`, or
+- **Durations** are strings with a unit: \`"500ms"\`, \`"30s"\`, \`"1h30m"\`. Sizes are in bytes.
+- **Addresses** can be go-sockaddr templates, which are evaluated on the host: \`{{ GetInterfaceIP "eth0" }}\`, or
   \`{{ GetAllInterfaces | include "network" "10.0.0.0/8" | attr "address" }}\`.
-- **Secrets** can stay in files of their own: \`hanse agent -value-file encrypt=/run/secrets/gossip-key\`. An empty
+- **Secrets** can be read from separate files: \`hanse agent -value-file encrypt=/run/secrets/gossip-key\`. An empty
   file is an error for \`encrypt\` and \`acl.tokens.initial_management\`, and a warning for other keys.
-- **CAs**: \`ca_file\` and \`ca_path\` are inherited from \`tls.defaults\` as a pair; where one section has both, the file counts.
-  A named CA must hold a certificate. \`verify_incoming\`, \`verify_outgoing\` and \`verify_server_hostname\` need a CA.
-- **Timeouts** of zero or less stand for the default in \`reconnect_timeout\`, \`reconnect_timeout_wan\`,
-  \`limits.rpc_handshake_timeout\` and \`limits.https_handshake_timeout\`, with a warning.
-- **Ports**: -1 turns a port off, 0 takes any free one. The server does not start when a port is taken.
-- **Reload**: keys with "yes" in this column are applied by \`hanse reload\` or SIGHUP; all others need a restart.
-  A reload that turns a \`verify_*\` setting off logs a warning.
-- **Automatic reload** (\`auto_reload_config\`) looks at the files every 2 s, and reloads when a change has rested for 0.5 s.
-  While a file that had content is empty it waits, and the log says so; \`hanse reload\` and SIGHUP take the empty file. A
-  writer that pauses in the middle of a file should write under another name and rename.
-- **"Old"** names the key of today for one that is still accepted. Values marked "(secret)" are hidden wherever the
-  configuration is shown.
+- **CAs**: \`ca_file\` and \`ca_path\` are inherited from \`tls.defaults\` as a pair. If a section sets both, \`ca_file\` wins.
+  A configured CA file or directory must contain a certificate. \`verify_incoming\`, \`verify_outgoing\` and
+  \`verify_server_hostname\` require a CA.
+- **Timeouts**: a zero or negative \`reconnect_timeout\`, \`reconnect_timeout_wan\`, \`limits.rpc_handshake_timeout\` or
+  \`limits.https_handshake_timeout\` selects the default and causes a warning.
+- **Ports**: -1 disables a listener, and 0 selects any free port. The server does not start if a port is in use.
+- **Reload**: \`hanse reload\` and SIGHUP apply the keys marked "yes" in the reload column. All other keys require a restart.
+  A reload that disables a \`verify_*\` setting logs a warning.
+- **Automatic reload** (\`auto_reload_config\`) polls the files every 2 s, and reloads once they have been stable for 0.5 s.
+  If a file becomes empty, the agent logs a warning and waits; \`hanse reload\` and SIGHUP load the empty file anyway. If a tool
+  can pause while writing a file, have it write a temporary file and rename that.
+- **Legacy keys** are still accepted, and their description names the current key. Values marked "(secret)" are redacted
+  wherever the configuration is shown.
 `
 
 const EXAMPLES = `## Example: primary and secondary
 
-Both need certificates of the same CA (\`hanse tls ca create\`, \`hanse tls cert create -server -dc dc1\`) and the same
-gossip key (\`hanse keygen\`). [Set up a datacenter](operating/install.md) does it step by step.
+Both datacenters need certificates from the same CA (\`hanse tls ca create\`, \`hanse tls cert create -server -dc dc1\`) and the same
+gossip key (\`hanse keygen\`). [Set up a datacenter](operating/install.md) has step-by-step instructions.
 
 \`\`\`hcl
 # primary.hcl: hanse agent -config-file primary.hcl
@@ -69,7 +71,7 @@ tls {
 \`\`\`
 
 \`\`\`hcl
-# secondary.hcl: the same but for its names, and with gateways of the primary
+# secondary.hcl: the same, except for the names and the primary's mesh gateways
 server             = true
 bootstrap_expect   = 1
 datacenter         = "dc2"
@@ -99,13 +101,13 @@ tls {
 
 const DEFINITIONS = new Set(['service', 'services', 'check', 'checks'])
 
-/** The text of docs/configuration.md. */
+/** Renders docs/configuration.md. */
 export function renderConfigurationReference(): string {
   const parts = [
     INTRODUCTION,
     EXAMPLES,
     ...Object.entries(CONFIG_THEMES).map(([theme, keys]) => `## ${theme}\n\n${table(rowsOf(keys, ''))}\n`),
-    '## Services and checks\n\n`service { … }` or `services = [ … ]`, `check { … }` or `checks = [ … ]`; keys may also be written in CamelCase.\n',
+    '## Services and checks\n\nDefine services with `service { … }` or `services = [ … ]`, and checks with `check { … }` or `checks = [ … ]`. Their keys can also be written in CamelCase.\n',
     `### Keys of a service\n\n${table(rowsOf(SERVICE_KEYS, ''))}\n`,
     `### Keys of a check\n\n${table(rowsOf(CHECK_KEYS, ''))}\n`,
     `## Keys of Consul without effect\n\n${knownKeys(CONFIG_KEYS, '')
@@ -120,7 +122,7 @@ interface Row {
   readonly spec: KeySpec
 }
 
-/** Keys that do something, objects before their own keys. */
+/** Returns the rows for keys that have an effect. A section precedes its nested keys. */
 function rowsOf(keys: KeyTable, prefix: string): Row[] {
   return Object.entries(keys).flatMap(([key, spec]) => {
     if (spec.status === 'known') return []
@@ -141,12 +143,12 @@ function table(rows: readonly Row[]): string {
   return ['| key | kind | default | reload | meaning |', '| --- | --- | --- | --- | --- |', ...lines].join('\n')
 }
 
-/** A default as one would write it. */
+/** Formats a default as it would be written in a file. */
 function literal({ kind, default: value }: KeySpec): string {
   return `\`${JSON.stringify(kind === 'duration' ? durationText(Number(value)) : value)}\``
 }
 
-/** In the largest unit that gives a whole number. */
+/** Formats a duration in the largest unit that gives an integer. */
 function durationText(ms: number): string {
   for (const [unit, unitMs] of [
     ['h', 3_600_000],
@@ -158,7 +160,7 @@ function durationText(ms: number): string {
   return ms === 0 ? '0s' : `${ms}ms`
 }
 
-/** The names of other keys as code, words as text. */
+/** Formats key names and quoted values as code, and leaves prose unchanged. */
 function code(text: string): string {
   return /^("[^"]*"|[a-z_]+_(addr|size)|datacenter|name|node_name)$/.test(text) ? `\`${text}\`` : text
 }

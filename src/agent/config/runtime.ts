@@ -1,12 +1,12 @@
 /**
- * The configuration as the rest of the program sees it: frozen, typed, defaults filled in, units in the names.
+ * Types of the runtime configuration: frozen, with defaults applied and with units in the field names.
  */
 import type { LogLevel } from '#base'
 import type { CAConfiguration, ConfigEntry } from '#codec'
 import type { CheckDefinitionBody, ServiceDefinitionBody } from './definitions.ts'
 import type { WatchConfig } from './watches.ts'
 
-/** −1: off. 0: any free port. */
+/** Listener ports. -1 disables a listener, and 0 selects any free port. */
 export interface PortsConfig {
   readonly http: number
   readonly https: number
@@ -19,7 +19,7 @@ export interface PortsConfig {
 }
 export type PortName = 'http' | 'https' | 'dns' | 'grpc' | 'grpcTls' | 'server' | 'serfLan' | 'serfWan'
 
-/** Addresses to listen on: IPs without port; for HTTP, HTTPS and gRPC also `unix:///path`. */
+/** Bind addresses: IPs without a port. HTTP, HTTPS and gRPC also accept `unix:///path`. */
 export interface ListenAddresses {
   readonly http: readonly string[]
   readonly https: readonly string[]
@@ -31,9 +31,9 @@ export interface ListenAddresses {
   readonly serfWan: string
 }
 
-/** The files of Unix sockets. Missing: as the system makes them. */
+/** Ownership and mode of Unix sockets. An undefined field leaves the OS default. */
 export interface UnixSocketsConfig {
-  /** A name or a number. */
+  /** A user name or UID. */
   readonly user: string | undefined
   readonly groupId: number | undefined
   /** Permission bits. */
@@ -49,9 +49,9 @@ export interface GossipConfig {
   readonly suspicionMult: number
 }
 
-/** The TLS settings of one port. */
+/** The TLS settings of one interface. */
 export interface TlsInterfaceConfig {
-  /** Empty text: not given. Files are read by whoever listens or dials. */
+  /** File paths are '' if unset. The listener or dialer reads the files. */
   readonly caFile: string
   readonly caPath: string
   readonly certFile: string
@@ -70,9 +70,9 @@ export interface TlsConfig {
 }
 
 export interface TelemetryConfig {
-  /** 0: not shown for Prometheus. */
+  /** 0 disables the Prometheus format. */
   readonly prometheusRetentionMs: number
-  /** "host:port"; empty: not sent. */
+  /** "host:port", or '' to disable. */
   readonly statsdAddress: string
   readonly dogstatsdAddress: string
   readonly dogstatsdTags: readonly string[]
@@ -81,7 +81,7 @@ export interface TelemetryConfig {
 
 export interface DnsConfig {
   readonly nodeTtlMs: number
-  /** By service name; `*` for all, `web*` for a prefix. */
+  /** By service name. `*` matches all services, and `web*` matches a prefix. */
   readonly serviceTtlMs: Readonly<Record<string, number>>
   readonly onlyPassing: boolean
   readonly udpAnswerLimit: number
@@ -112,9 +112,9 @@ export interface LimitsConfig {
 export interface HttpConfig {
   readonly blockEndpoints: readonly string[]
   readonly responseHeaders: Readonly<Record<string, string>>
-  /** CIDRs; empty: writes are taken from everywhere. */
+  /** CIDRs. Empty allows writes from any address. */
   readonly allowWriteHttpFrom: readonly string[]
-  /** 0: the default of the HTTP server. */
+  /** 0 selects the HTTP server's default. */
   readonly maxHeaderBytes: number
 }
 
@@ -126,23 +126,23 @@ export interface AclConfig {
   readonly enableTokenReplication: boolean
   readonly enableTokenPersistence: boolean
   readonly enableKeyListPolicy: boolean
-  /** Between services without an intention; undefined: as access control says. */
+  /** Policy for connections that match no intention. If undefined, the ACL default policy applies. */
   readonly intentionPolicy: 'allow' | 'deny' | undefined
-  /** Secret. By the key's name (`agent`, `replication`, …). */
+  /** Secret. Indexed by key name (`agent`, `replication`, …). */
   readonly tokens: Readonly<Record<string, string>>
 }
 
-/** Where the datacenter's data is kept. Empty text: not given. */
+/** Storage of the datacenter's state. Unset strings are ''. */
 export type StoreConfig =
   | {
       readonly kind: 'sqlite'
-      /** Whether `store.engine` says so; if not, a server whose data is in etcd stays there. */
+      /** Whether `store.engine` was set explicitly. If not, a server with existing etcd data stays on etcd. */
       readonly chosen: boolean
-      /** How to run etcd where the data directory already has a member of it. */
+      /** Managed etcd settings, used if the data directory already contains an etcd member. */
       readonly member: OwnEtcdConfig
     }
   | {
-      /** An etcd that the user runs. */
+      /** An external etcd, operated by the user. */
       readonly kind: 'named-etcd'
       readonly endpoints: readonly string[]
       readonly prefix: string
@@ -153,24 +153,26 @@ export type StoreConfig =
     }
   | OwnEtcdConfig
 
-/** A member of etcd that this server runs beside itself. */
+/** Settings of the managed etcd member that runs next to this server. */
 export interface OwnEtcdConfig {
   readonly kind: 'own-etcd'
-  /** `store.engine` says so. */
+  /** Whether `store.engine` was set explicitly. */
   readonly chosen: boolean
   readonly prefix: string
   readonly binary: string
-  /** How many servers bootstrap it together; 0: this one only joins others. */
+  /** Number of servers that bootstrap the cluster together. 0 means that this server only joins. */
   readonly bootstrapServers: number
   readonly advertiseHost: string
   readonly clientPort: number
   readonly peerPort: number
 }
 
-/** Whose checks may run programs: those of the configuration, also those that are registered over HTTP, or none. */
+/**
+ * Which script checks are allowed: none, those in configuration files, or also those registered through the HTTP API.
+ */
 export type ScriptChecks = 'none' | 'configuration' | 'all'
 
-/** What a new datacenter's autopilot begins with; `operator autopilot set-config` changes it. */
+/** Initial autopilot settings of a new datacenter. `operator autopilot set-config` changes them later. */
 export interface AutopilotSettings {
   readonly cleanupDeadServers: boolean
   readonly lastContactThresholdMs: number
@@ -179,25 +181,27 @@ export interface AutopilotSettings {
   readonly serverStabilizationTimeMs: number
 }
 
-/** When the log file is rotated, and how many rotated files are kept. */
+/** Log rotation thresholds and retention. */
 export interface LogRotation {
-  /** 0: however large it is. */
+  /** 0 means no size limit. */
   readonly bytes: number
-  /** 0: however old it is. */
+  /** 0 means no age limit. */
   readonly afterMs: number
-  /** 0: all; -1: none. */
+  /** 0 retains all rotated files, and -1 retains none. */
   readonly maxFiles: number
 }
 
-/** The whole configuration of a server: valid, with defaults filled in, times in milliseconds and sizes in bytes. */
+/**
+ * A server's complete, validated configuration, with defaults applied. Times are in milliseconds and sizes in bytes.
+ */
 export interface RuntimeConfig {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly nodeName: string
-  /** Missing: made once and kept in the data directory by the agent. */
+  /** If undefined, the agent generates an ID once and stores it in the data directory. */
   readonly nodeId: string | undefined
   readonly nodeMeta: Readonly<Record<string, string>>
-  /** Empty in -dev without one: the agent uses a temporary directory. */
+  /** May be empty with -dev, in which case the agent uses a temporary directory. */
   readonly dataDir: string
   readonly dev: boolean
   readonly store: StoreConfig
@@ -213,7 +217,7 @@ export interface RuntimeConfig {
   readonly listen: ListenAddresses
   readonly unixSockets: UnixSocketsConfig
   readonly ports: PortsConfig
-  /** Ports that nobody asked for: a server that cannot open one of them does without. */
+  /** Ports that are open only by default. The server runs without them if they cannot be bound. */
   readonly optionalPorts: readonly PortName[]
 
   readonly domain: string
@@ -224,10 +228,10 @@ export interface RuntimeConfig {
   /** Whether the web interface is served. */
   readonly ui: boolean
 
-  /** Secret. Base64 of 16, 24 or 32 bytes; missing: gossip is not encrypted. */
+  /** Secret. 16, 24 or 32 bytes in base64. If undefined, gossip is not encrypted. */
   readonly encrypt: string | undefined
   readonly disableKeyringFile: boolean
-  /** Networks that LAN members may be in; empty: all. */
+  /** CIDRs that LAN members must be in. Empty allows all. */
   readonly serfLanAllowedCidrs: readonly string[]
   readonly serfWanAllowedCidrs: readonly string[]
   readonly gossipLan: GossipConfig
@@ -239,17 +243,17 @@ export interface RuntimeConfig {
   readonly startJoin: readonly string[]
   readonly retryJoin: readonly string[]
   readonly retryJoinIntervalMs: number
-  /** 0: no end. */
+  /** 0 retries forever. */
   readonly retryJoinMaxAttempts: number
   readonly primaryGateways: readonly string[]
-  /** Whether client agents get their certificates here. */
+  /** Whether this server issues TLS certificates to client agents. */
   readonly autoEncrypt: { readonly allowTls: boolean }
   readonly connect: {
     readonly enabled: boolean
     readonly enableMeshGatewayWanFederation: boolean
-    /** Secret. What the primary's certificate authority begins with, checked. */
+    /** Secret. The validated initial configuration of the primary's CA. */
     readonly authority: CAConfiguration
-    /** Names the trust domain of a new federation; empty for a random one. */
+    /** Names the trust domain of a new federation. Empty means a random ID. */
     readonly clusterId: string
   }
 
@@ -257,7 +261,7 @@ export interface RuntimeConfig {
   readonly leaveOnTerminate: boolean
   readonly performance: {
     readonly leaveDrainTimeMs: number
-    /** Undefined: as many as pay, when they pay. */
+    /** Number of worker threads. If undefined, it is scaled automatically with the load. */
     readonly readerThreads: number | undefined
     readonly httpFastPath: boolean
   }
@@ -269,7 +273,7 @@ export interface RuntimeConfig {
   readonly logFile: string
   readonly logRotation: LogRotation
   readonly pidFile: string
-  /** Whether a change of a file reloads. */
+  /** Whether a file change triggers a reload. */
   readonly autoReload: boolean
   readonly telemetry: TelemetryConfig
 
@@ -284,11 +288,11 @@ export interface RuntimeConfig {
   readonly agentTlsForChecks: boolean
   readonly acl: AclConfig
 
-  /** Bodies as `/v1/agent/service/register` takes them. */
+  /** Request bodies for `/v1/agent/service/register`. */
   readonly services: readonly ServiceDefinitionBody[]
-  /** Bodies as `/v1/agent/check/register` takes them. */
+  /** Request bodies for `/v1/agent/check/register`. */
   readonly checks: readonly CheckDefinitionBody[]
   readonly watches: readonly WatchConfig[]
-  /** Written unless they exist. */
+  /** Bootstrap config entries, which are created if they do not exist. */
   readonly configEntries: readonly ConfigEntry[]
 }

@@ -1,5 +1,5 @@
 /**
- * The services of configuration files, as `hanse services register FILE` and `deregister FILE` take them.
+ * Reads service definitions from configuration files, for `hanse services register FILE` and `deregister FILE`.
  */
 import { decodeTree } from './decode.ts'
 import { type ServiceDefinitionBody, serviceBodies } from './definitions.ts'
@@ -10,7 +10,7 @@ import { mergeInto } from './merge.ts'
 import type { KeyTable } from './spec.ts'
 import { placeOf, type Tree } from './tree.ts'
 
-/** Other settings are not checked, so that the configuration of a client agent can be used as it is. */
+/** Other settings are not validated, so that a client agent's configuration file can be used unchanged. */
 const FILE_KEYS: KeyTable = Object.fromEntries(
   Object.entries(CONFIG_KEYS).map(([key, spec]) => [
     key,
@@ -20,7 +20,9 @@ const FILE_KEYS: KeyTable = Object.fromEntries(
 
 const DEFINITIONS: ReadonlySet<string> = new Set(['service', 'services', 'check', 'checks'])
 
-/** Whether files hold services and checks, and nothing that an agent would start with. @throws as readServiceFiles() */
+/**
+ * Whether the files contain only services and checks, and no agent settings. @throws the errors of `readServiceFiles()`
+ */
 export function holdDefinitionsOnly(paths: readonly string[], format?: 'json' | 'hcl'): boolean {
   const sources = readSources(
     paths.map((path) => ({ type: 'file', path })),
@@ -31,9 +33,9 @@ export function holdDefinitionsOnly(paths: readonly string[], format?: 'json' | 
 }
 
 /**
- * Reads the services of files and directories, in HCL or JSON: `service { … }` or `services = [ … ]`.
+ * Reads the services in HCL or JSON files and directories: `service { … }` or `services = [ … ]`.
  *
- * @returns bodies for `/v1/agent/service/register` in their order, and warnings for keys without effect
+ * @returns the request bodies for `/v1/agent/service/register`, in order, and warnings about ignored keys
  * @throws HanseError CONFIG_*, HCL_SYNTAX, JSON_SYNTAX, TEXT_TOO_LARGE
  */
 export function readServiceFiles(paths: readonly string[]): {
@@ -51,9 +53,7 @@ export function readServiceFiles(paths: readonly string[]): {
   }
   for (const key of ['check', 'checks']) {
     if (tree[key] !== undefined) {
-      warnings.push(
-        `Key "${key}" at ${placeOf(tree, key)} is left out: only services are read, with the checks in them`,
-      )
+      warnings.push(`Key "${key}" at ${placeOf(tree, key)} is ignored: only services and their nested checks are read`)
     }
   }
   const services = serviceBodies(tree, problems)

@@ -1,7 +1,8 @@
 /**
- * How the table of configuration keys is written: one row per key with its kind, whether Hanse uses it, default, meaning.
+ * The schema of the configuration key table. Each row has a key's type, default and description, and whether Hanse uses
+ * the key.
  *
- * The table is the only description: decoding, warnings, "nearest known key", reload and docs/configuration.md read it.
+ * The table is the single source for decoding, warnings, key suggestions, reload and docs/configuration.md.
  */
 
 export type ConfigKind =
@@ -21,27 +22,33 @@ export type ConfigKind =
 
 export interface KeySpec {
   readonly kind: ConfigKind
-  /** `used`: does something. `known`: Consul's, accepted with a warning and without effect; it restricts nothing. */
+  /**
+   * `used`: the key has an effect. `known`: a Consul key that is ignored with a warning, which is never
+   * security-relevant.
+   */
   readonly status: 'used' | 'known'
-  /** What counts where nothing is set; a duration in milliseconds. */
+  /** Default value. Durations are in milliseconds. */
   readonly default?: string | number | boolean
-  /** What counts where nothing is set, in words, where it depends on something else. */
+  /** Description of the default, if it depends on something else. */
   readonly unset?: string
   readonly about?: string
   /** Applied by a reload, without a restart. */
   readonly reload?: true
-  /** Keys of an object, of each object of a list, or of each named object. */
+  /** The nested keys of an object, of each object in a list, or of each named object. */
   readonly keys?: KeyTable
-  /** Never shown, wherever values are printed. */
+  /** Redacted wherever values are printed. */
   readonly secret?: true
-  /** Of a known key: what Hanse does, whatever is set. */
+  /** For a `known` key: Hanse's fixed behaviour. */
   readonly always?: Always
 }
 
-/** A setting of Consul that has one value here, whatever is written. */
+/** A Consul setting that has a fixed value in Hanse, regardless of the configuration. */
 export interface Always {
   readonly value: string | number | boolean
-  /** Why the server does not start with another value: it would ask for a restriction that Hanse does not have. */
+  /**
+   * If set, any other value is an error with this reason, because it requests a restriction that Hanse does not
+   * implement.
+   */
   readonly refused?: string
 }
 
@@ -49,12 +56,12 @@ export type KeyTable = Readonly<Record<string, KeySpec>>
 
 type Extra = Partial<Pick<KeySpec, 'default' | 'unset' | 'reload' | 'secret'>>
 
-/** A key that does something. */
+/** Declares a key that has an effect. */
 export function used(kind: ConfigKind, about: string, extra: Extra = {}): KeySpec {
   return { kind, status: 'used', about, ...extra }
 }
 
-/** An object whose keys do something, or some of them. */
+/** Declares a section in which at least some keys have an effect. */
 export function section(
   about: string,
   keys: KeyTable,
@@ -78,8 +85,8 @@ const SHORT_KINDS: Readonly<Record<string, ConfigKind>> = {
 }
 
 /**
- * Keys that Consul has and Hanse does not use: `name:kind` pairs, kinds being s(tring), b(ool), i(nt), f(loat),
- * d(uration), l(ist of strings), m(ap of strings), lm (lists by name), dm (durations by name), any.
+ * Declares Consul keys that Hanse ignores, as `name:kind` pairs. The kinds are s(tring), b(ool), i(nt), f(loat),
+ * d(uration), l(ist of strings), m(ap of strings), lm (lists by name), dm (durations by name) and any.
  */
 export function known(pairs: string): Record<string, KeySpec> {
   const table: Record<string, KeySpec> = {}
@@ -93,20 +100,23 @@ export function known(pairs: string): Record<string, KeySpec> {
 }
 
 /**
- * A key of Consul's for which Hanse has one value only. Another one is said to have no effect or, with `refused`, keeps
- * the server from starting: nobody may take for restricted what is open.
+ * Declares a Consul key that has a fixed value in Hanse. Another value causes a warning or, if `refused` is given, a
+ * startup error, so that no one relies on a restriction that is not enforced.
  */
 export function always(value: Always['value'], refused?: string): KeySpec {
   const kind = typeof value === 'boolean' ? 'bool' : typeof value === 'number' ? 'int' : 'string'
   return { kind, status: 'known', always: refused === undefined ? { value } : { value, refused } }
 }
 
-/** An object of Consul's that Hanse does not use. */
+/** Declares a Consul section that Hanse ignores. */
 export function knownSection(keys: KeyTable, kind: 'object' | 'objects' = 'object'): KeySpec {
   return { kind, status: 'known', keys }
 }
 
-/** The canonical key: exact, then whatever its case; inside definitions also without underscores (`EnableTagOverride`). */
+/**
+ * Finds the canonical key by exact and then case-insensitive match. In definitions, underscores are ignored too
+ * (`EnableTagOverride`).
+ */
 export function findKey(table: KeyTable, key: string, camel: boolean): string | undefined {
   if (Object.hasOwn(table, key)) return key
   const fold = (text: string) => (camel ? text.toLowerCase().replaceAll('_', '') : text.toLowerCase())
@@ -114,10 +124,10 @@ export function findKey(table: KeyTable, key: string, camel: boolean): string | 
   return Object.keys(table).find((name) => fold(name) === folded)
 }
 
-/** Farther than this is no misspelling. */
+/** Maximum edit distance that is still considered a typo. */
 const MAX_NEAREST_DISTANCE = 5
 
-/** The known key that looks most like an unknown one; undefined when none is near. */
+/** Suggests the closest known key for an unknown key, or undefined if none is close. */
 export function nearestKey(table: KeyTable, key: string): string | undefined {
   let best: string | undefined
   let bestDistance = Math.min(MAX_NEAREST_DISTANCE, Math.ceil(key.length / 2)) + 1
@@ -131,7 +141,7 @@ export function nearestKey(table: KeyTable, key: string): string | undefined {
   return best
 }
 
-/** Levenshtein distance; a neighbour swap costs one, as typing errors do. Gives up at `limit`. */
+/** Levenshtein distance, counting an adjacent transposition as one edit. Stops at `limit`. */
 function editDistance(left: string, right: string, limit: number): number {
   if (Math.abs(left.length - right.length) >= limit) return limit
   let beforePrevious: number[] = []

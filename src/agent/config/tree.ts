@@ -1,17 +1,17 @@
 /**
- * Decoded settings, and beside them where each came from.
+ * The tree of decoded settings, with the source of each key tracked on the side.
  */
 
-/** A value after decoding: kinds are as the table says, `null` is gone. */
+/** A decoded value. Its type matches the key table, and `null` has been removed. */
 export type TreeValue = string | number | boolean | TreeValue[] | Tree
-/** Settings as they are written, by their names; what they mean is decided when the configuration is built. */
+/** Settings by key name, as written. They are interpreted when the runtime configuration is built. */
 export interface Tree {
   [key: string]: TreeValue
 }
 
 const places = new WeakMap<object, Map<string, string>>()
 
-/** Where a key of a tree came from: `server.hcl:3`, `flag -bind`; `its default` when nothing set it. */
+/** Returns the source of a key, such as `server.hcl:3` or `flag -bind`, or `its default` if it is unset. */
 export function placeOf(tree: Tree, key: string): string {
   return places.get(tree)?.get(key) ?? 'its default'
 }

@@ -1,6 +1,5 @@
 /**
- * Whether an agent will take the services and checks of a configuration: checked by the function with which its start and
- * its reloads plan them.
+ * Validates the services and checks of a configuration, using the same planning function as agent startup and reload.
  */
 import { apiError } from '#api'
 import { messageOf } from '#base'
@@ -11,9 +10,9 @@ import { type ConfigProblems, configError } from './errors.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
 const NEEDS_SCRIPTS =
-  'its check runs a program, which needs "enable_local_script_checks" (or "enable_script_checks", which lets everybody who may register a check run one)'
+  'script checks require "enable_local_script_checks" (or "enable_script_checks", which lets anyone who can register a check run commands)'
 
-/** Faults go to `problems`, remarks to `warnings`. */
+/** Validates the definitions, adding errors to `problems` and warnings to `warnings`. */
 export function validateDefinitions(config: RuntimeConfig, problems: ConfigProblems, warnings: string[]): void {
   const fault = (body: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => {
     const key = config.services.includes(body) ? 'service' : 'check'
@@ -21,7 +20,7 @@ export function validateDefinitions(config: RuntimeConfig, problems: ConfigProbl
     const named = `"${String(body.Name ?? '')}": ${problem}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: placeOfDefinition(body), problem: named }))
   }
-  // Those without a name have been reported already.
+  // Definitions without a name have already been reported.
   const isNamed = ({ Name }: ServiceDefinitionBody) => typeof Name === 'string' && Name !== ''
   const definitions = { services: config.services.filter(isNamed), checks: config.checks.filter(isNamed) }
   const rules = { scripts: config.scriptChecks !== 'none' }
@@ -29,17 +28,20 @@ export function validateDefinitions(config: RuntimeConfig, problems: ConfigProbl
 
   const ids = new Set<string>()
   for (const { id } of [...services.flatMap((plan) => plan.checks), ...checks]) {
-    if (ids.has(id)) warnings.push(`Several checks have the ID "${id}": only the last one runs, give each its own`)
+    if (ids.has(id))
+      warnings.push(`Several checks have the ID "${id}" and only the last one runs: give each check a unique ID`)
     ids.add(id)
   }
   const known = new Set(services.map(({ entry }) => entry.service.ID))
   for (const { id, serviceId } of checks) {
     if (serviceId === '' || known.has(serviceId)) continue
-    warnings.push(`Check "${id}" waits until somebody registers its service "${serviceId}", which is not defined here`)
+    warnings.push(
+      `Check "${id}" will not run until its service "${serviceId}" is registered; this configuration does not define that service`,
+    )
   }
   if (config.scriptChecks === 'all' && !config.acl.enabled && config.httpConfig.allowWriteHttpFrom.length === 0) {
     warnings.push(
-      'With enable_script_checks, and neither ACLs nor http_config.allow_write_http_from, whoever reaches the HTTP port can run programs here: use enable_local_script_checks instead',
+      'enable_script_checks is set without ACLs or http_config.allow_write_http_from, so anyone who can reach the HTTP port can run commands on this host: use enable_local_script_checks instead',
     )
   }
 }

@@ -1,7 +1,7 @@
 /**
- * The rules of the configuration: what a value must be, and which keys need or forbid each other.
+ * Validates the configuration: allowed values, and keys that require or exclude each other.
  *
- * Everything that can be said before a socket or file is opened is said here, all at once.
+ * Every problem that can be detected without opening a socket or file is reported here, in one pass.
  *
  * Source: the public configuration reference; docs/protocol/federation.md §1.
  */
@@ -15,7 +15,7 @@ import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
-/** Lengths of gossip keys, in bytes. */
+/** Valid gossip key lengths, in bytes. */
 export const GOSSIP_KEY_BYTES: readonly number[] = [16, 24, 32]
 /** Limits of node metadata. */
 export const MAX_META_PAIRS = 64
@@ -29,7 +29,7 @@ interface Rules {
   readonly warnings: string[]
 }
 
-/** Checks a built configuration against its rules; faults go to `problems`, remarks to `warnings`. */
+/** Validates a built configuration, adding errors to `problems` and warnings to `warnings`. */
 export function validateConfig(rules: Rules): void {
   validateIdentity(rules)
   validateBootstrap(rules)
@@ -65,10 +65,11 @@ function validateIdentity(rules: Rules): void {
     ['datacenter', config.datacenter],
     ['primary_datacenter', config.primaryDatacenter],
   ] as const) {
-    if (!/^[a-z0-9_-]{1,64}$/.test(name)) invalid(rules, key, `"${name}" may only have a-z, 0-9, - and _, at most 64`)
+    if (!/^[a-z0-9_-]{1,64}$/.test(name))
+      invalid(rules, key, `"${name}" may contain only a-z, 0-9, - and _, and at most 64 characters`)
   }
-  if (config.nodeName === '') invalid(rules, 'node_name', 'it is empty')
-  if (config.nodeName.length > 128) invalid(rules, 'node_name', 'it is longer than 128 characters')
+  if (config.nodeName === '') invalid(rules, 'node_name', 'must not be empty')
+  if (config.nodeName.length > 128) invalid(rules, 'node_name', 'must not be longer than 128 characters')
   if (!/^[A-Za-z0-9-]+$/.test(config.nodeName)) {
     warnings.push(
       `Node name "${config.nodeName}" will not be discoverable via DNS due to invalid characters. Valid characters include all alpha-numerics and dashes.`,
@@ -79,12 +80,12 @@ function validateIdentity(rules: Rules): void {
   }
   validateMeta(rules)
   if (config.dataDir === '' && !config.dev) {
-    conflict(rules, '"data_dir"', 'it is empty; give a directory for state with data_dir or -data-dir')
+    conflict(rules, '"data_dir"', 'it is empty; specify a state directory with data_dir or -data-dir')
   }
   if (!config.server) problems.add(configError('CONFIG_CLIENT_UNSUPPORTED', { place: reader.place('server') }))
   for (const key of ['domain', 'alt_domain'] as const) {
     const domain = key === 'domain' ? config.domain : config.altDomain
-    if (key === 'domain' && domain === '') invalid(rules, key, 'it is empty')
+    if (key === 'domain' && domain === '') invalid(rules, key, 'must not be empty')
     if (domain !== '' && !/^[a-z0-9_]([a-z0-9_-]*)(\.[a-z0-9_][a-z0-9_-]*)*$/.test(domain)) {
       invalid(rules, key, `"${domain}" is not a DNS domain`)
     }
@@ -94,14 +95,14 @@ function validateIdentity(rules: Rules): void {
 function validateMeta(rules: Rules): void {
   const pairs = Object.entries(rules.config.nodeMeta)
   if (pairs.length > MAX_META_PAIRS)
-    invalid(rules, 'node_meta', `${pairs.length} pairs, the limit is ${MAX_META_PAIRS}`)
+    invalid(rules, 'node_meta', `there are ${pairs.length} pairs, but the limit is ${MAX_META_PAIRS}`)
   for (const [key, value] of pairs) {
     if (!/^[A-Za-z0-9_-]+$/.test(key))
-      invalid(rules, 'node_meta', `key "${key}" may only have letters, digits, - and _`)
+      invalid(rules, 'node_meta', `key "${key}" may contain only letters, digits, - and _`)
     if (key.startsWith('consul-')) invalid(rules, 'node_meta', `key "${key}": the prefix consul- is reserved`)
     if (key.length > MAX_META_KEY_CHARACTERS || value.length > MAX_META_VALUE_CHARACTERS) {
-      const limits = `${MAX_META_KEY_CHARACTERS} characters, values ${MAX_META_VALUE_CHARACTERS}`
-      invalid(rules, 'node_meta', `pair "${key}" is too long: keys may have ${limits}`)
+      const limits = `${MAX_META_KEY_CHARACTERS} characters and values to ${MAX_META_VALUE_CHARACTERS}`
+      invalid(rules, 'node_meta', `pair "${key}" is too long: keys are limited to ${limits}`)
     }
   }
 }
@@ -111,10 +112,10 @@ function validateBootstrap(rules: Rules): void {
   const expect = reader.number('bootstrap_expect')
   if (expect < 0) invalid(rules, 'bootstrap_expect', `${expect} is negative`)
   if (expect > 0 && reader.bool('bootstrap')) {
-    conflict(rules, '"bootstrap" and "bootstrap_expect"', 'they exclude each other')
+    conflict(rules, '"bootstrap" and "bootstrap_expect"', 'they are mutually exclusive')
     return
   }
-  if (config.dev && expect > 0) conflict(rules, '"-dev" and "bootstrap_expect"', 'they exclude each other')
+  if (config.dev && expect > 0) conflict(rules, '"-dev" and "bootstrap_expect"', 'they are mutually exclusive')
   if (expect === 1) warnings.push('BootstrapExpect is set to 1; this is the same as Bootstrap mode.')
   if (config.bootstrap && !config.dev) warnings.push('bootstrap = true: do not enable unless necessary')
   if (expect === 2) {
@@ -132,16 +133,20 @@ function validateBootstrap(rules: Rules): void {
 function validateGossip(rules: Rules): void {
   const { config } = rules
   if (config.encrypt !== undefined) {
-    // The key itself is a secret and stays out of every message.
+    // The key is a secret and must not appear in any message.
     const isBase64 = /^[A-Za-z0-9+/]+={0,2}$/.test(config.encrypt) && config.encrypt.length % 4 === 0
     const length = Buffer.from(config.encrypt, 'base64').length
-    if (!isBase64) invalid(rules, 'encrypt', 'the gossip key is not base64; `hanse keygen` makes one')
+    if (!isBase64) invalid(rules, 'encrypt', 'the gossip key is not valid base64; generate one with `hanse keygen`')
     else if (!GOSSIP_KEY_BYTES.includes(length)) {
-      invalid(rules, 'encrypt', `the gossip key has ${length} bytes, expected 16, 24 or 32; \`hanse keygen\` makes one`)
+      invalid(
+        rules,
+        'encrypt',
+        `the gossip key has ${length} bytes, expected 16, 24 or 32; generate one with \`hanse keygen\``,
+      )
     }
     if (rules.reader.place('encrypt') === 'flag -encrypt') {
       rules.warnings.push(
-        'The gossip key was given as an argument, which every user of the machine can read: set "encrypt" in a file',
+        'The gossip key was passed as a command-line argument, which every user on this host can read: set "encrypt" in a file instead',
       )
     }
   }
@@ -150,7 +155,7 @@ function validateGossip(rules: Rules): void {
     ['gossip_wan', config.gossipWan],
   ] as const) {
     for (const [name, value] of Object.entries(pool)) {
-      if (value <= 0) invalid(rules, `${key}.${snake(name)}`, 'it must be above 0')
+      if (value <= 0) invalid(rules, `${key}.${snake(name)}`, 'must be greater than 0')
     }
   }
 }
@@ -168,32 +173,32 @@ function validateFederation(rules: Rules): void {
     conflict(
       rules,
       '"primary_gateways"',
-      `datacenter "${config.datacenter}" is the primary; only a secondary names gateways of the primary`,
+      `datacenter "${config.datacenter}" is the primary, and this setting is valid only in a secondary`,
     )
   }
-  if (config.nodeName.includes('/')) invalid(rules, 'node_name', `"${config.nodeName}" may not have a "/"`)
+  if (config.nodeName.includes('/')) invalid(rules, 'node_name', `"${config.nodeName}" must not contain "/"`)
   if (!throughGateways) {
     if (config.primaryGateways.length > 0)
       warnings.push(`"primary_gateways" has no effect without ${flag.replaceAll('"', '')}`)
     return
   }
-  if (!config.server) conflict(rules, flag, 'it needs "server" to be true')
-  if (!config.connect.enabled) conflict(rules, flag, 'it needs "connect.enabled" to be true')
+  if (!config.server) conflict(rules, flag, 'it requires "server" to be true')
+  if (!config.connect.enabled) conflict(rules, flag, 'it requires "connect.enabled" to be true')
   if (rules.reader.strings('retry_join_wan').length > 0) {
     conflict(
       rules,
       `"retry_join_wan" and ${flag}`,
-      'they exclude each other; a secondary names gateways in "primary_gateways"',
+      'they are mutually exclusive; in a secondary, use "primary_gateways"',
     )
   }
   if (config.nodeName.includes('.')) {
     invalid(
       rules,
       'node_name',
-      `"${config.nodeName}" may not have a "." when ${flag.replaceAll('"', '')} is set: gateways route by it`,
+      `"${config.nodeName}" must not contain "." when ${flag.replaceAll('"', '')} is set, because mesh gateways route by node name`,
     )
   }
-  if (config.ports.serfWan === -1) conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is off')
+  if (config.ports.serfWan === -1) conflict(rules, `"ports.serf_wan" and ${flag}`, 'the WAN pool is disabled')
   if (!isPrimary && config.primaryGateways.length === 0) {
     warnings.push(
       `"primary_gateways" is empty: datacenter "${config.datacenter}" cannot find its primary "${config.primaryDatacenter}"`,
@@ -201,11 +206,13 @@ function validateFederation(rules: Rules): void {
   }
   const tls = config.tls.internalRpc
   if (tls.caFile === '' && tls.caPath === '')
-    conflict(rules, flag, 'it needs TLS between servers: "tls.internal_rpc.ca_file" is empty')
-  if (tls.certFile === '') conflict(rules, flag, 'it needs TLS between servers: "tls.internal_rpc.cert_file" is empty')
-  if (tls.keyFile === '') conflict(rules, flag, 'it needs TLS between servers: "tls.internal_rpc.key_file" is empty')
+    conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.ca_file" is empty')
+  if (tls.certFile === '')
+    conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.cert_file" is empty')
+  if (tls.keyFile === '')
+    conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.key_file" is empty')
   if (!tls.verifyOutgoing)
-    conflict(rules, flag, 'it needs TLS between servers: "tls.internal_rpc.verify_outgoing" is false')
+    conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.verify_outgoing" is false')
 }
 
 function validateAutoEncrypt(rules: Rules): void {
@@ -214,34 +221,36 @@ function validateAutoEncrypt(rules: Rules): void {
   const { certFile, keyFile, caFile, caPath, verifyIncoming } = config.tls.internalRpc
   for (const [key, value] of Object.entries({ cert_file: certFile, key_file: keyFile, ca_file: caFile || caPath })) {
     if (value !== '') continue
-    conflict(rules, '"auto_encrypt.allow_tls"', `agents speak TLS to the servers: "tls.internal_rpc.${key}" is empty`)
+    conflict(
+      rules,
+      '"auto_encrypt.allow_tls"',
+      `client agents connect to the servers over TLS, but "tls.internal_rpc.${key}" is empty`,
+    )
   }
   if (verifyIncoming) return
   warnings.push(
-    '"auto_encrypt.allow_tls" is on, and "tls.internal_rpc.verify_incoming" is off: agents without a certificate are heard as well; turn it on when all agents have one',
+    '"auto_encrypt.allow_tls" is enabled but "tls.internal_rpc.verify_incoming" is not, so agents without a certificate are also accepted; enable it once all agents have certificates',
   )
 }
 
-/** Refuses a `default_policy` of "deny" without `acl.enabled`: whoever writes it believes that the server is closed. */
+/**
+ * Rejects `default_policy = "deny"` without `acl.enabled`: the operator would wrongly assume that access is restricted.
+ */
 function validateAccess(rules: Rules): void {
   const { config, reader } = rules
   if (config.acl.enabled || config.acl.defaultPolicy !== 'deny' || reader.has('acl.enabled')) return
   const key = reader.has('acl.default_policy') ? 'acl.default_policy' : 'acl_default_policy'
-  conflict(
-    rules,
-    `"${key}" = "deny"`,
-    'access control is not enabled: set "acl.enabled" to true, or to false on purpose',
-  )
+  conflict(rules, `"${key}" = "deny"`, 'ACLs are not enabled: set "acl.enabled" to true, or explicitly to false')
 }
 
 function validateAddressLists(rules: Rules): void {
   const { config, reader, warnings } = rules
   const joins = { start_join: config.startJoin, retry_join: config.retryJoin }
   for (const [key, list] of Object.entries({ ...joins, primary_gateways: config.primaryGateways })) {
-    // The entry itself may hold the secrets of an account.
+    // Do not print the entry, which may contain cloud credentials.
     for (const provider of reader.strings(key).flatMap((entry) => cloudProviderOf(entry) ?? [])) {
       warnings.push(
-        `"${key}" at ${reader.place(key)}: discovery by the cloud provider "${provider}" has no effect; give addresses or DNS names`,
+        `"${key}" at ${reader.place(key)}: cloud auto-join with provider "${provider}" is not supported and is ignored; use IP addresses or DNS names`,
       )
     }
     for (const entry of list) {
@@ -256,7 +265,7 @@ function validateAddressLists(rules: Rules): void {
   }
   for (const recursor of config.recursors) {
     if (!isIP(parseHostPort(recursor, 53)?.host ?? ''))
-      invalid(rules, 'recursors', `"${recursor}" is not an IP address with or without port`)
+      invalid(rules, 'recursors', `"${recursor}" is not an IP address with an optional port`)
   }
   const networks = {
     'http_config.allow_write_http_from': config.httpConfig.allowWriteHttpFrom,
@@ -272,13 +281,19 @@ function validateAddressLists(rules: Rules): void {
 
 function validateConfigEntries({ config, warnings }: Rules): void {
   if (config.configEntries.length === 0 || config.datacenter === config.primaryDatacenter) return
-  warnings.push(`"config_entries" has no effect in a secondary: those of "${config.primaryDatacenter}" hold here too`)
+  warnings.push(
+    `"config_entries" has no effect in a secondary, which replicates its config entries from "${config.primaryDatacenter}"`,
+  )
 }
 
 function validateWatches(rules: Rules): void {
   const { ports, watches } = rules.config
   if (watches.length === 0 || ports.http >= 0 || ports.https >= 0) return
-  conflict(rules, '"watches"', 'they ask this agent over HTTP, and "ports.http" and "ports.https" are off')
+  conflict(
+    rules,
+    '"watches"',
+    'watches query this agent over HTTP, but both "ports.http" and "ports.https" are disabled',
+  )
 }
 
 const ONE_OF: Readonly<Record<string, readonly string[]>> = {
@@ -311,11 +326,11 @@ const AT_LEAST: Readonly<Record<string, number>> = {
   retry_max: 0,
 }
 
-/** Intervals of loops: below this they would spin. */
+/** Minimum loop interval. Anything shorter would busy-loop. */
 const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
 
-/** Timeouts that would end everything at once at zero, which people write for "the default". */
+/** Timeouts for which zero selects the default, as users expect, instead of expiring immediately. */
 const TIMEOUTS = [
   'limits.https_handshake_timeout',
   'limits.rpc_handshake_timeout',
@@ -323,51 +338,55 @@ const TIMEOUTS = [
   'reconnect_timeout_wan',
 ] as const
 
-/** The main thread cannot feed more. */
+/** The main thread cannot keep more worker threads supplied. */
 const MOST_READER_THREADS = 64
 
 function validateValues(rules: Rules): void {
   const { config, reader, warnings } = rules
   const level = reader.string('log_level')
   if (level !== undefined && !parseLogLevel(level)) {
-    invalid(rules, 'log_level', `"${level}" is none of trace, debug, info, warn, error`)
+    invalid(rules, 'log_level', `"${level}" is not one of trace, debug, info, warn, error`)
   }
   for (const [key, choices] of Object.entries(ONE_OF)) {
     const value = reader.string(key)
     if (value !== undefined && !choices.includes(value)) {
-      invalid(rules, key, `"${value}" is none of ${choices.filter((choice) => choice !== '').join(', ')}`)
+      invalid(rules, key, `"${value}" is not one of ${choices.filter((choice) => choice !== '').join(', ')}`)
     }
     if (choices === MIN_VERSIONS && value !== undefined && RETIRED_VERSIONS.includes(value)) {
-      warnings.push(`"${key}" = "${value}" at ${reader.place(key)} counts as TLS 1.2: nothing older is spoken`)
+      warnings.push(
+        `"${key}" = "${value}" at ${reader.place(key)} is treated as TLS 1.2: older versions are not supported`,
+      )
     }
   }
   for (const [key, least] of Object.entries(AT_LEAST)) {
     const value = reader.number(key, least)
-    if (value < least) invalid(rules, key, `${value} is below ${least}`)
+    if (value < least) invalid(rules, key, `${value} is less than the minimum of ${least}`)
   }
   for (const key of INTERVALS) {
     if (reader.durationMs(key, MIN_INTERVAL_MS) < MIN_INTERVAL_MS)
-      invalid(rules, key, `it is below ${MIN_INTERVAL_MS}ms`)
+      invalid(rules, key, `must be at least ${MIN_INTERVAL_MS}ms`)
   }
   for (const key of TIMEOUTS) {
     if (reader.durationMs(key) > 0) continue
-    warnings.push(`"${key}" at ${reader.place(key)} is not above 0: its default is in force`)
+    warnings.push(`"${key}" at ${reader.place(key)} is not greater than 0: using the default`)
   }
   if (config.limits.kvMaxValueBytes > kvs.MOST_VALUE_BYTES) {
     const place = reader.place('limits.kv_max_value_size')
     const most = kvs.MOST_VALUE_BYTES
-    warnings.push(`"limits.kv_max_value_size" at ${place} counts as ${most} bytes: the store takes no larger values`)
+    warnings.push(
+      `"limits.kv_max_value_size" at ${place} is capped at ${most} bytes, the largest value that the store supports`,
+    )
   }
-  if (config.limits.rpcClientTimeoutMs <= 0) invalid(rules, 'limits.rpc_client_timeout', 'it must be above 0')
+  if (config.limits.rpcClientTimeoutMs <= 0) invalid(rules, 'limits.rpc_client_timeout', 'must be greater than 0')
   const threads = config.performance.readerThreads ?? 0
   if (threads < 0 || threads > MOST_READER_THREADS) {
     invalid(rules, 'performance.reader_threads', `${threads} is not between 0 and ${MOST_READER_THREADS}`)
   }
-  if (config.maxQueryTimeMs <= 0) invalid(rules, 'max_query_time', 'it must be above 0')
+  if (config.maxQueryTimeMs <= 0) invalid(rules, 'max_query_time', 'must be greater than 0')
   if (config.defaultQueryTimeMs <= 0 || config.defaultQueryTimeMs > config.maxQueryTimeMs) {
-    invalid(rules, 'default_query_time', 'it must be above 0 and not above max_query_time')
+    invalid(rules, 'default_query_time', 'must be greater than 0 and at most max_query_time')
   }
   if (config.sessionTtlMinMs <= 0 || config.sessionTtlMinMs > session.MAX_TTL_MS) {
-    invalid(rules, 'session_ttl_min', 'it must be above 0 and not above 24h, the longest TTL')
+    invalid(rules, 'session_ttl_min', 'must be greater than 0 and at most 24h, the maximum session TTL')
   }
 }

@@ -1,6 +1,5 @@
 /**
- * `watches` of the configuration → what the agent follows, and the handler of each. A watch that could never run is a
- * fault of the configuration.
+ * Builds the query and handler of each entry in `watches`. A watch that could never run is a configuration error.
  */
 import { messageOf } from '#base'
 import { type HttpHandler, questionOf, type ScriptHandler, type WatchParameters } from '#watch'
@@ -9,15 +8,15 @@ import { WATCH_KEYS } from './keys-watches.ts'
 import { TreeReader } from './read.ts'
 import { placeOf, type Tree } from './tree.ts'
 
-/** Most watches of a configuration: each holds a connection to this agent. */
+/** Maximum number of configured watches. Each one holds a connection to this agent. */
 export const MAX_WATCHES = 64
 
-/** A watch of the configuration: what it asks, and what is called at each change. */
+/** A configured watch: its query, and the handler to invoke after each change. */
 export interface WatchConfig {
   readonly parameters: WatchParameters
-  /** Empty: that of the agent. */
+  /** Empty means the agent's datacenter. */
   readonly datacenter: string
-  /** Secret. Empty: the agent's default one. */
+  /** Secret. Empty means the agent's default token. */
   readonly token: string
   readonly script?: ScriptHandler
   readonly http?: HttpHandler
@@ -25,12 +24,12 @@ export interface WatchConfig {
 
 type Fault = (key: string, problem: string) => void
 
-/** The watches; faults go to `problems`. */
+/** Builds the watches. Errors are added to `problems`. */
 export function buildWatches(tree: Tree, problems: ConfigProblems): WatchConfig[] {
   const { watches } = tree
   const trees = Array.isArray(watches) ? watches.filter((each): each is Tree => typeof each === 'object') : []
   if (trees.length > MAX_WATCHES) {
-    const problem = `there are ${trees.length}, the limit is ${MAX_WATCHES}`
+    const problem = `there are ${trees.length} watches, but the limit is ${MAX_WATCHES}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key: 'watches', place: placeOf(tree, 'watches'), problem }))
     return []
   }
@@ -65,34 +64,35 @@ function buildWatch(reader: TreeReader, fault: Fault): WatchConfig {
   const kind = reader.text('handler_type')
   if (kind === 'script') return { ...asked, script: scriptOf(reader, fault) }
   if (kind === 'http') return { ...asked, http: httpOf(reader, fault) }
-  fault('handler_type', `"${kind}" is none of script, http`)
+  fault('handler_type', `"${kind}" is not one of script, http`)
   return asked
 }
 
 function scriptOf(reader: TreeReader, fault: Fault): ScriptHandler {
   const words = reader.strings('args')
   const line = reader.text('handler')
-  if (reader.has('http_handler_config')) fault('http_handler_config', 'it needs "handler_type" to be "http"')
-  if (words.length > 0 && line !== '') fault('handler', '"args" and "handler" exclude each other')
-  else if ((words[0] ?? '') === '' && line === '') fault('args', 'there is no handler: name the program in "args"')
+  if (reader.has('http_handler_config')) fault('http_handler_config', 'requires "handler_type" to be "http"')
+  if (words.length > 0 && line !== '') fault('handler', '"args" and "handler" are mutually exclusive')
+  else if ((words[0] ?? '') === '' && line === '')
+    fault('args', 'the watch has no handler: specify a command in "args"')
   return line === '' ? { words, shell: false } : { words: [line], shell: true }
 }
 
 function httpOf(reader: TreeReader, fault: Fault): HttpHandler {
-  for (const key of ['args', 'handler']) if (reader.has(key)) fault(key, 'it needs "handler_type" to be "script"')
+  for (const key of ['args', 'handler']) if (reader.has(key)) fault(key, 'requires "handler_type" to be "script"')
   const url = reader.text('http_handler_config.path')
   const parsed = URL.canParse(url) ? new URL(url) : undefined
-  // The URL itself may hold a secret and stays out of the message.
+  // Do not print the URL, which may contain a secret.
   if (parsed === undefined || !['http:', 'https:'].includes(parsed.protocol)) {
-    fault('http_handler_config', '"path" is no URL with http:// or https://')
+    fault('http_handler_config', '"path" must be an http:// or https:// URL')
   } else if (parsed.username !== '' || parsed.password !== '') {
-    fault('http_handler_config', '"path" has a name or a password: send them in "header"')
+    fault('http_handler_config', '"path" must not contain a user name or password: send credentials in "header"')
   }
   const method = reader.text('http_handler_config.method')
-  if (!/^[A-Z]{1,16}$/.test(method)) fault('http_handler_config', `"${method.slice(0, 40)}" is no HTTP method`)
+  if (!/^[A-Z]{1,16}$/.test(method)) fault('http_handler_config', `"${method.slice(0, 40)}" is not a valid HTTP method`)
   const headers = headersOf(reader, fault)
   const timeoutMs = reader.durationMs('http_handler_config.timeout')
-  if (timeoutMs <= 0) fault('http_handler_config', '"timeout" must be above 0')
+  if (timeoutMs <= 0) fault('http_handler_config', '"timeout" must be greater than 0')
   return { url, method, headers, timeoutMs, skipVerify: reader.bool('http_handler_config.tls_skip_verify') }
 }
 
@@ -104,7 +104,7 @@ function headersOf(reader: TreeReader, fault: Fault): HttpHandler['headers'] {
     const value = given[name]
     const values = Array.isArray(value) ? value.filter((each) => typeof each === 'string') : []
     if (!/^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/.test(name) || values.some((each) => !/^[\t\x20-\x7e\x80-\xff]*$/.test(each))) {
-      fault('http_handler_config', `"header" has one that HTTP does not allow: "${name.slice(0, 40)}"`)
+      fault('http_handler_config', `"header" contains an invalid HTTP header: "${name.slice(0, 40)}"`)
     } else headers[name] = values
   }
   return headers

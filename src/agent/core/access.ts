@@ -1,4 +1,7 @@
-/** Access control of a server: its settings as the endpoints ask for them, and what the leader sets up and looks after. */
+/**
+ * A server's ACL wiring: the settings that the RPC endpoints need, and the leader task that seeds ACLs and reaps
+ * expired tokens.
+ */
 import { messageOf } from '#base'
 import { type AclPort, type DownPolicy, reapExpiredTokens, seedAcls } from '#endpoints'
 import type { Federation } from '#federation'
@@ -6,10 +9,10 @@ import type { State } from '#state'
 import { type AgentTokens, takeBootstrapReset } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** What access control is made from. */
+/** Dependencies of the ACL port. */
 export interface AccessParts {
   readonly tokens: AgentTokens
-  /** That of the data directory; empty where there is none. */
+  /** The recovery token from the data directory, or '' if there is none. */
   readonly recoveryToken: string
   readonly federation: Federation
 }
@@ -37,7 +40,10 @@ export function aclPort({ config, dataDir }: CoreOptions, { tokens, recoveryToke
 
 const DOWN_POLICIES: readonly DownPolicy[] = ['allow', 'deny', 'extend-cache', 'async-cache']
 
-/** A duty of the leader: writes the builtin policies and tokens, then removes expired tokens. @returns what stops it */
+/**
+ * Leader task that writes the built-in policies and tokens, then reaps expired tokens. @returns a function that stops
+ * the task
+ */
 export async function startAcls(
   { config }: CoreOptions,
   dependencies: CoreDependencies,
@@ -49,9 +55,9 @@ export async function startAcls(
   const log = logSink.logger('agent.acl')
   const seed = () => seedAcls(state, dependencies, { primary, initialManagement })
   await seed()
-  // A snapshot may be from before there was access control here.
+  // Seed again after a restore: the snapshot may predate ACLs in this datacenter.
   const forget = state.onRestored(() => {
-    seed().catch((error: unknown) => log.error('access control could not be set up', { error: messageOf(error) }))
+    seed().catch((error: unknown) => log.error('failed to initialize ACLs', { error: messageOf(error) }))
   })
   const stopReaping = reapExpiredTokens(state, { clock, log }, { primary })
   return () => {

@@ -1,5 +1,6 @@
 /**
- * The certificate authority of a core: in the primary the federation's own, in a secondary one that the primary has signed.
+ * Creates a server's mesh CA: the federation's root CA in the primary, or an intermediate signed by the primary in a
+ * secondary.
  */
 import { CADriver } from '#ca'
 import type { Federation } from '#federation'
@@ -7,14 +8,14 @@ import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** What the authority works with; in a secondary it calls the primary through `federation`. */
+/** Dependencies of the CA. In a secondary, it calls the primary through `federation`. */
 export interface AuthorityParts {
   readonly state: State
   readonly tokens: AgentTokens
   readonly federation: Federation
 }
 
-/** Makes this datacenter's certificate authority. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
+/** Creates this datacenter's CA. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
 export function makeAuthority(
   { config }: CoreOptions,
   dependencies: CoreDependencies,

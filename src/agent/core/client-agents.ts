@@ -1,9 +1,9 @@
 /**
- * Client agents that get their certificates from the servers (`auto_encrypt.allow_tls`): whose certificates the server port
- * takes for theirs, and what they are told of the servers.
+ * Server support for client agents that use auto-encrypt (`auto_encrypt.allow_tls`): which certificates the RPC port
+ * accepts from them, and the TLS settings returned to them.
  *
- * The mesh's authority signs for services too, and in every datacenter: only the name in a certificate says that it is of a
- * client agent from here.
+ * The mesh CA also signs service certificates, in every datacenter. Only the SPIFFE ID identifies a certificate as
+ * belonging to a client agent of this datacenter.
  */
 import { caError, parseSpiffeId, trustDomainOf } from '#ca'
 import { certificatesFromPem } from '#codec'
@@ -12,7 +12,7 @@ import type { ClientAgents } from '#net'
 import type { State } from '#state'
 import type { CoreOptions } from './options.ts'
 
-/** How the server port treats client agents; undefined where they get no certificates. */
+/** Returns the RPC port's settings for client agents, or undefined if auto-encrypt is disabled. */
 export function clientAgentsOf(
   { config }: CoreOptions,
   state: () => State | undefined,
@@ -37,7 +37,7 @@ function isClientAgent(uri: string, trustDomain: string, datacenter: string): bo
   }
 }
 
-/** What client agents are told of the servers; undefined where they get no certificates. */
+/** Returns the TLS settings sent to client agents, or undefined if auto-encrypt is disabled. */
 export function autoEncryptOf({ config, identity, tls }: CoreOptions): AutoEncryptPort | undefined {
   if (!config.autoEncrypt.allowTls) return undefined
   return {

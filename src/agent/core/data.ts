@@ -1,6 +1,6 @@
 /**
- * The data of a core: its store, the tables that follow it, and the record that tells one set of data from another. A
- * datacenter has one set, so other servers are asked before a server begins with data of its own.
+ * Opens a server's store and in-memory state, and identifies its data set. A datacenter must have exactly one data set,
+ * so a server checks with its peers before it initializes a new one.
  */
 import { sleep, uuid } from '#base'
 import { DataSet } from '#codec'
@@ -17,24 +17,24 @@ import type { OpenStore } from '../store/options.ts'
 import type { CoreNetwork } from './network.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** How long a start waits until every address to join has been tried once. */
+/** How long startup waits for the first attempt at every join address. */
 const FIRST_JOIN_MS = 5_000
-/** How often a server that waits for others checks whether one of them has data of its own. */
+/** How often a server that waits for its peers checks whether one of them has a separate data set. */
 const LOOK_MS = 3_000
 
-/** The data of a core that runs. */
+/** The store and state of a running server. */
 export interface CoreData {
   readonly store: OpenStore
   readonly state: State
-  /** Aborted, with the reason, when this server must not go on serving: another one has other data. */
+  /** Aborted, with the reason, if this server must shut down because a peer has a different data set. */
   readonly mustEnd: AbortSignal
 }
 
 /**
- * Opens the store of a server that needs no other one for it. It comes before all else, because it also keeps a second
- * server out of the data directory.
+ * Opens a store that does not depend on other servers. This runs first, because the store also locks the data directory
+ * against a second server.
  *
- * @returns undefined where the servers of the datacenter keep the store together
+ * @returns undefined if the datacenter's servers run a managed etcd together
  * @throws DATA_OF_CONSUL, STORE_ codes
  */
 export async function openOwnStore(
@@ -48,12 +48,15 @@ export async function openOwnStore(
   }
   if (needsOthers(options.config)) return undefined
   const store = started.add(await openStore(options, dependencies), (opened) => opened.close())
-  // Before gossip starts, which would join with the identity of Consul's server and write to its files.
+  // Check before gossip starts, which would join with the Consul server's identity and overwrite its files.
   if (options.config.store.kind === 'named-etcd') await checkExternalStore(store.engine, options.dataDir)
   return store
 }
 
-/** Opens the data of the datacenter, once it is clear that there is no other. @throws OTHER_DATA, DATA_ELSEWHERE, STORE_ codes */
+/**
+ * Opens the datacenter's state, after verifying that no peer has a conflicting data set. @throws OTHER_DATA,
+ * DATA_ELSEWHERE, STORE_ codes
+ */
 export async function openData(
   options: CoreOptions,
   dependencies: CoreDependencies,
@@ -77,9 +80,9 @@ export async function openData(
 }
 
 /**
- * Opens the store that this server keeps with the others, once they have found each other.
+ * Opens the managed etcd store, once the servers have discovered each other.
  *
- * @throws OTHER_DATA where another server has data for itself; what openWithOthers() throws
+ * @throws OTHER_DATA if another server has a separate data set; the errors of `openWithOthers()`
  */
 async function openSharedStore(
   options: CoreOptions,
@@ -88,11 +91,11 @@ async function openSharedStore(
   oneDataSet: OneDataSet,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
-  // A server that brings its data into the new store must not find others that have data, not even in an etcd.
+  // A server that migrates its data into the new store conflicts with any peer that has data, even in etcd.
   const joins = options.moveFrom === undefined
   const obstacle = isNew ? await oneDataSet.obstacle({ joins }) : undefined
   if (obstacle) throw obstacle
-  // A server that has data may appear while this one waits for others.
+  // A server with its own data may appear while this server waits for peers.
   let waiting = isNew && joins
   const look = async () => {
     const found = waiting ? await oneDataSet.obstacle({ joins }) : undefined
@@ -108,7 +111,10 @@ async function openSharedStore(
   }
 }
 
-/** Returns which data the store has. Where there is none yet, it begins now, unless others have some. @throws OTHER_DATA */
+/**
+ * Returns the identity of the store's data set. Creates one if there is none, unless a peer already has data. @throws
+ * OTHER_DATA
+ */
 async function dataSetOf(
   state: State,
   oneDataSet: OneDataSet,
@@ -117,19 +123,20 @@ async function dataSetOf(
 ): Promise<DataSet> {
   const known = state.read((tx) => tx.dataSet()).value
   if (known) return known
-  // A store of an earlier release has data, but not this record.
+  // A store from an earlier release has data but no data set record.
   const isEmpty = state.read((tx) => tx.nodes.all()).value.length === 0
   if (isEmpty) {
     const kept = dataLeftBehind(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
     const obstacle = await oneDataSet.obstacle({ joins: false })
-    // Another server that shares the store may have begun at this moment.
+    // Another server sharing the store may have just created the record.
     await state.consistent()
     const shared = state.read((tx) => tx.dataSet()).value
     if (shared) return shared
     if (obstacle) throw obstacle
   }
-  // An empty store is new, however old its directory: else it would stop the servers that have the datacenter's data.
+  // An empty store counts as new, however old its directory is. Otherwise it would shut down the servers that have the
+  // datacenter's real data.
   const SinceMs = (isEmpty ? undefined : begunMs(dataDir)) ?? clock.wallMs()
   const begun = DataSet.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {

@@ -1,4 +1,6 @@
-/** The duties of a core that only the leader of the datacenter has, in the order in which it begins them. */
+/**
+ * The leader tasks: background work that only the datacenter's leader runs, listed in start order.
+ */
 import type { CADriver } from '#ca'
 import { expireSessions, keepVirtualAddresses } from '#endpoints'
 import type { Federation } from '#federation'
@@ -16,13 +18,13 @@ export interface DutiesParts {
   readonly state: State
   readonly gossip: Gossip
   readonly federation: Federation
-  /** Absent where connect is disabled. */
+  /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
   readonly servers: DatacenterServers
   readonly members: StoreMembers
 }
 
-/** Gives the leader its duties; they begin when this server leads. */
+/** Registers the leader tasks. They start when this server becomes the leader. */
 export async function giveDuties(
   leadership: Leadership,
   options: CoreOptions,
@@ -35,13 +37,13 @@ export async function giveDuties(
   if (config.acl.enabled) await leadership.duty('access control', () => startAcls(options, dependencies, state))
   await leadership.duty('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
   if (config.datacenter === config.primaryDatacenter) {
-    await leadership.duty('data of its own', () => federation.identity.forget())
+    await leadership.duty('federation identity', () => federation.identity.forget())
   }
   await leadership.duty('federation', (signal) => federation.lead(signal))
   const named = { clock, log: logSink.logger('agent.virtual-addresses') }
-  await leadership.duty('virtual addresses', () => keepVirtualAddresses(state, named))
+  await leadership.duty('virtual IPs', () => keepVirtualAddresses(state, named))
   if (ca) await leadership.duty('certificate authority', () => ca.lead())
   await leadership.duty('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }
-  await leadership.duty('schema of the store', () => raiseCommonSchema(shared, config.bootstrapExpect))
+  await leadership.duty('store schema', () => raiseCommonSchema(shared, config.bootstrapExpect))
 }

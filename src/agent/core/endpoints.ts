@@ -1,4 +1,6 @@
-/** The endpoints of a core, with all that they ask the other parts for. */
+/**
+ * Creates a server's RPC endpoints and wires them to the components that they depend on.
+ */
 
 import type { CADriver } from '#ca'
 import { Endpoints, type Freshness, kvs } from '#endpoints'
@@ -24,11 +26,11 @@ export interface EndpointsParts {
   readonly servers: DatacenterServers
   readonly freshness: Freshness
   readonly proxies: FollowingProxies
-  /** Absent where connect is disabled. */
+  /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
 }
 
-/** Makes the endpoints: every operation of this server, for whichever way it is called. */
+/** Creates the endpoints, which implement every operation of this server for all transports. */
 export function makeEndpoints(options: CoreOptions, dependencies: CoreDependencies, parts: EndpointsParts): Endpoints {
   const { config, dataDir } = options
   const { logSink, ...shared } = dependencies

@@ -1,5 +1,5 @@
 /**
- * The proxies that follow this server, Envoys and built-in ones, as operations are told of them.
+ * Lists the Envoy and built-in proxies that are connected to this server, for the status and troubleshooting endpoints.
  */
 import { formatHostPort } from '#base'
 import type { ProxyUpstream } from '#codec'
@@ -8,15 +8,18 @@ import type { ProxyRuleset, RulesetCluster, RulesetUpstream } from '#mesh'
 import type { RulesetFollower, Rulesets } from '#rulesets'
 import type { ConnectedProxies } from '#xds'
 
-/** Who knows the proxies. */
+/** The components that track connected proxies. */
 export interface ProxySources {
-  /** The node of proxies that name none: that of this server. */
+  /** This server's node name, used for proxies that do not specify a node. */
   readonly nodeName: string
   readonly rulesets: Pick<Rulesets, 'followers'>
   readonly envoys: Pick<ConnectedProxies, 'list'>
 }
 
-/** Operations are made before the parts that know proxies: until these are connected, there are none. */
+/**
+ * Lists connected proxies. The endpoints are created before the components that track proxies, so the list is empty
+ * until `connect()` is called.
+ */
 export class FollowingProxies {
   #sources: ProxySources | undefined
 
@@ -28,7 +31,7 @@ export class FollowingProxies {
     if (!this.#sources) return []
     const { nodeName, rulesets, envoys } = this.#sources
     const followers = new Map(rulesets.followers().map((each) => [keyOf(each), each]))
-    // An Envoy follows its ruleset, too.
+    // Each Envoy also appears as a proxy config subscriber. List it only once.
     const connected = envoys.list().map((envoy) => {
       const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(refusalOf) }
       const follower = followers.get(keyOf(proxy))

@@ -1,53 +1,55 @@
 /**
- * Leadership: which server of the datacenter has the duties that only one may have at a time.
+ * Leader election among a datacenter's servers, and the lifecycle of leader tasks.
  *
- * It is a lease of the store, held for as long as its signal is not aborted. Any server answers every request; what is left
- * to one is work that no request begins: replication, reaping, renewal. A duty is a function that starts it and returns what
- * stops it; duties begin in the order they were given when the lease is gained, and end the other way round when it is
- * lost or given up. Two servers that both believe to lead for a moment (a paused process) do no harm: every write of a
- * duty is a compare-and-set.
+ * Leadership is a lease in the store, held until its signal is aborted. Every server handles every request. Only
+ * background work is reserved for the leader: replication, reaping and renewal. A leader task is a start function that
+ * returns a stop function. Tasks start in registration order when the lease is acquired, and stop in reverse order when
+ * it is lost or released. It is safe for two servers to briefly both act as leader (after a process pause), because
+ * every write by a leader task is a compare-and-set.
  *
- * The lease's holder text names the leader, so that any server can say who leads and where it is reached.
+ * The lease's holder string identifies the leader, so that any server can report the leader's name and address.
  */
 import { aborted, type Clock, type Logger, type Metrics, messageOf, sleep } from '#base'
 import type { Engine, Lease } from '#store'
 
 const LEASE = 'leader'
-/** A leader that died is replaced after this long, plus the time that the store needs to notice. */
+/** A dead leader is replaced after this time, plus the time that the store needs to detect the expiry. */
 export const LEASE_TTL_MS = 2_000
-/** How often a follower looks who leads. */
+/** How often a follower polls for the current leader. */
 const LOOK_INTERVAL_MS = 500
-/** A leader that could not be looked up for this long is not known any more. */
+/** The leader is considered unknown if lookups have failed for this long. */
 const FORGET_MS = 2 * LEASE_TTL_MS
 const RETRY_MS = 500
-/** Between two attempts of a duty to start. */
+/** Delay between attempts to start a leader task. */
 const DUTY_RETRY_MS = 1_000
-/** How long the end of a term waits for duties that do not end. */
+/** How long stepping down waits for leader tasks to stop. */
 const STOP_LIMIT_MS = 2_000
-/** A start goes on without a leader after this long: one may be elected while users are served what is there. */
+/**
+ * Startup continues without a leader after this time. The server then serves existing data while the election goes on.
+ */
 const START_LIMIT_MS = 10_000
 const START_LOOK_MS = 50
 
-/** The leader, as every server can find it. */
+/** The leader's identity, as stored in the lease. */
 export interface LeaderServer {
-  /** "ip:port" of its server port. */
+  /** The RPC address, as "ip:port". */
   readonly address: string
   readonly nodeId: string
   readonly name: string
 }
 
-/** Ends a duty; it may take its time, the next one waits for it. */
+/** Stops a leader task. The next task is not stopped until this completes. */
 export type StopDuty = () => void | Promise<void>
 
-/** Starts a duty, and returns what stops it. The signal is aborted when the duty has to end. */
+/** Starts a leader task and returns its stop function. The signal is aborted when the task must stop. */
 export type StartDuty = (signal: AbortSignal) => StopDuty | Promise<StopDuty>
 
-/** The name comes last: it may hold spaces. */
+/** Formats the lease's holder string. The name comes last, because it may contain spaces. */
 export function holderText({ address, nodeId, name }: LeaderServer): string {
   return `${address} ${nodeId} ${name}`
 }
 
-/** Reads who leads from the holder text of the lease. @returns undefined for a text that is no server's */
+/** Parses the lease's holder string. @returns undefined if it does not identify a server */
 export function parseHolder(text: string): LeaderServer | undefined {
   const match = /^(\S+:\d+) (\S+) (.+)$/.exec(text)
   const [, address, nodeId, name] = match ?? []
@@ -59,7 +61,7 @@ export interface LeadershipDependencies {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
-  /** Tells the LAN pool that we lead. */
+  /** Announces the new leader to the LAN pool. */
   readonly announce: () => void
 }
 
@@ -69,12 +71,12 @@ interface Duty {
 }
 
 interface RunningDuty {
-  /** Resolves when the first attempt to start is over. */
+  /** Resolves when the first start attempt has succeeded or failed. */
   readonly tried: Promise<void>
   stop(): Promise<void>
 }
 
-/** This server's part in the lead of its datacenter, with the duties that it has while it leads. */
+/** Takes part in the datacenter's leader election, and runs the leader tasks while this server is the leader. */
 export class Leadership {
   readonly #self: LeaderServer
   readonly #dependencies: LeadershipDependencies
@@ -84,9 +86,9 @@ export class Leadership {
   readonly #listeners = new Set<() => void>()
   readonly #stop = new AbortController()
   readonly #settled = Promise.withResolvers<void>()
-  /** Ends this term, or the wait for the next one. */
+  /** Cancels the current term, or the wait for the next one. */
   #term = new AbortController()
-  /** Set while we lead. */
+  /** Set while this server is the leader. */
   #duty: AbortSignal | undefined
   #seen: { readonly leader: LeaderServer; readonly atMs: number } | undefined
   #holdOffUntilMs = 0
@@ -104,27 +106,27 @@ export class Leadership {
     return this.#duty !== undefined
   }
 
-  /** Who leads, as far as this server knows. */
+  /** The current leader, as far as this server knows. */
   get leader(): LeaderServer | undefined {
     if (this.leading) return this.#self
     const fresh = this.#seen && this.#dependencies.clock.nowMs() - this.#seen.atMs < FORGET_MS
     return fresh ? this.#seen?.leader : undefined
   }
 
-  /** Calls back when another server leads, or none. */
+  /** Calls the listener when the leader changes or becomes unknown. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)
   }
 
-  /** Gives the leader one more duty; at once where we lead. Resolves when it was tried. */
+  /** Registers a leader task. If this server is already the leader, starts it and resolves after the first attempt. */
   async duty(name: string, start: StartDuty): Promise<void> {
     const duty = { name, start }
     this.#duties.push(duty)
     if (this.#duty) await this.#begin(duty, this.#duty).tried
   }
 
-  /** Resolves when we lead and the duties have begun, or another server leads. */
+  /** Resolves once this server is the leader and has started its tasks, or another server is the leader. */
   async start(): Promise<void> {
     const { clock } = this.#dependencies
     this.#dependencies.metrics.gauge('consul.server.isLeader', 0)
@@ -134,7 +136,7 @@ export class Leadership {
     void this.#settled.promise.then(() => {
       settled = true
     })
-    // A store that only this process uses grants the lease at once, so that the start does not wait.
+    // A store used only by this process grants the lease immediately, so startup does not wait.
     while (!this.#stop.signal.aborted && clock.nowMs() - startedMs < START_LIMIT_MS) {
       await Promise.race([this.#settled.promise, sleep(clock, START_LOOK_MS, this.#stop.signal).catch(() => undefined)])
       if (settled) return
@@ -142,14 +144,14 @@ export class Leadership {
     }
   }
 
-  /** Asks the store who leads. */
+  /** Reads the current leader from the store. */
   async look(): Promise<LeaderServer | undefined> {
     const { clock, log } = this.#dependencies
     if (this.leading) return this.#self
     try {
       const leader = parseHolder((await this.#lease.holder()) ?? '')
       if (this.leading) return this.#self
-      // A term of ours that the store has not forgotten yet: nobody does the duties.
+      // A lease in this server's own name is left over from an earlier term, so no leader tasks are running.
       const other = leader && holderText(leader) !== holderText(this.#self) ? leader : undefined
       const before = this.#seen?.leader.name
       this.#seen = other && { leader: other, atMs: clock.nowMs() }
@@ -157,33 +159,33 @@ export class Leadership {
       if (other?.name !== before) this.#tell()
       return other
     } catch (error) {
-      log.debug('who leads could not be read', { error: messageOf(error) })
+      log.debug('failed to look up the leader', { error: messageOf(error) })
       return this.leader
     }
   }
 
-  /** Gives the lead up, or the wait for it, and stays out of it for a while: another server is to have it. */
+  /** Steps down, or stops campaigning, and stays out of the election for `holdOffMs` so that another server can win. */
   async standDown(holdOffMs: number): Promise<void> {
     this.#holdOffUntilMs = this.#dependencies.clock.nowMs() + holdOffMs
-    this.#term.abort(new DOMException('the lead was given up', 'AbortError'))
+    this.#term.abort(new DOMException('leadership was released', 'AbortError'))
     await this.#endTerm()
     await this.#lease.release().catch(() => undefined)
   }
 
-  /** Ends the duties, then gives the lease up, so that another server takes over at once. */
+  /** Stops the leader tasks and then releases the lease, so that another server takes over immediately. */
   stop(): Promise<void> {
     this.#stopping ??= (async () => {
       this.#stop.abort(new DOMException('the server is stopping', 'AbortError'))
       await this.#endTerm()
       await this.#lease.release().catch((error: unknown) => {
-        this.#dependencies.log.warn('the lead could not be given up', { error: messageOf(error) })
+        this.#dependencies.log.warn('failed to release leadership', { error: messageOf(error) })
       })
       await this.#loops
     })()
     return this.#stopping
   }
 
-  /** Waits for the lease, leads while it lasts, and starts over. */
+  /** Election loop: acquires the lease, leads until it is lost, and repeats. */
   async #run(): Promise<void> {
     const { clock, log } = this.#dependencies
     const { signal: stop } = this.#stop
@@ -196,7 +198,7 @@ export class Leadership {
         await this.#lead(await this.#lease.acquire(signal), signal)
       } catch (error) {
         if (signal.aborted) continue
-        log.warn('the lead could not be asked for, trying again', { error: messageOf(error) })
+        log.warn('failed to acquire leadership, retrying', { error: messageOf(error) })
         await sleep(clock, RETRY_MS, stop).catch(() => undefined)
       }
     }
@@ -225,7 +227,7 @@ export class Leadership {
     void this.look()
   }
 
-  /** Ends the duties, the last one first. A second call waits for the same end. */
+  /** Stops the leader tasks in reverse order. Concurrent calls wait for the same completion. */
   async #endTerm(): Promise<void> {
     if (this.#duty) {
       this.#duty = undefined
@@ -236,7 +238,7 @@ export class Leadership {
     this.#ending = this.#ending.then(async () => {
       for (const duty of running) await duty.stop()
     })
-    // A duty that hangs because the store is gone must not keep this server from asking for the lead again.
+    // A task that hangs because the store is unavailable must not block this server from campaigning again.
     await Promise.race([this.#ending, sleep(this.#dependencies.clock, STOP_LIMIT_MS)])
   }
 
@@ -256,10 +258,9 @@ export class Leadership {
         } catch (error) {
           tried.resolve()
           if (stopped.signal.aborted)
-            return log.debug('a duty of the leader did not end as it should', { duty: name, error: messageOf(error) })
+            return log.debug('leader task failed to stop cleanly', { duty: name, error: messageOf(error) })
           if (signal.aborted) return
-          if (failures === 0)
-            log.error('a duty of the leader failed, trying again', { duty: name, error: messageOf(error) })
+          if (failures === 0) log.error('leader task failed, retrying', { duty: name, error: messageOf(error) })
           await sleep(clock, DUTY_RETRY_MS, ended).catch(() => undefined)
         }
       }
@@ -267,7 +268,7 @@ export class Leadership {
     const running: RunningDuty = {
       tried: tried.promise,
       stop: () => {
-        stopped.abort(new DOMException('the duty has ended', 'AbortError'))
+        stopped.abort(new DOMException('the leader task was stopped', 'AbortError'))
         tried.resolve()
         return work
       },
@@ -276,7 +277,7 @@ export class Leadership {
     return running
   }
 
-  /** Keeps a follower informed who leads. */
+  /** Polls for the current leader while this server is a follower. */
   async #follow(): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {

@@ -1,7 +1,7 @@
 /**
- * How a core is reached, and whom it knows: the server port, gossip, and connections to the other servers of the datacenter.
+ * A server's networking: the RPC port, gossip, and connections to the datacenter's other servers.
  *
- * This port and those of gRPC are bound before gossip begins, because gossip tells everyone which they are.
+ * The RPC and gRPC ports are bound before gossip starts, because gossip advertises their numbers.
  */
 import { formatHostPort } from '#base'
 import type { Endpoints } from '#endpoints'
@@ -20,20 +20,20 @@ import { Answering, listen } from './port.ts'
 
 export interface CoreNetwork {
   readonly serverPort: ServerPort
-  /** "ip:port" of the server port, as others are told it. */
+  /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
-  /** The gRPC ports: open, and not served yet. */
+  /** The gRPC ports, which are bound but not serving yet. */
   readonly grpc: { readonly ports: GrpcPorts; readonly addresses: GrpcAddresses }
   readonly gossip: Gossip
-  /** The way to other datacenters. */
+  /** The transport to other datacenters. */
   readonly link: WanLink
-  /** Calls to the other servers of the datacenter. */
+  /** RPC client for the datacenter's other servers. */
   readonly calls: LocalServers
-  /** Resolves when each address was tried once at which the LAN pool may be joined. */
+  /** Resolves when every LAN join address has been tried once. */
   readonly joined: Promise<void>
-  /** Answers calls from now on. Before, they are refused unprocessed, and callers ask again. */
+  /** Starts serving RPCs. Until then, they are rejected without being processed, and clients retry. */
   open(parts: { readonly endpoints: Endpoints; readonly state: State }): void
-  /** Sends callers elsewhere, and answers the calls that have arrived. */
+  /** Tells clients to use another server, and completes the in-flight RPCs. */
   drain(): Promise<void>
 }
 

@@ -1,4 +1,6 @@
-/** What a server's core is made from: its settings, and what the process gives it. */
+/**
+ * The options and process-level dependencies from which a server's core is built.
+ */
 import type { Clock, LogSink, Metrics, Random } from '#base'
 import type { TlsIdentity } from '#net'
 import type { Engine } from '#store'
@@ -10,13 +12,13 @@ export interface CoreOptions {
   readonly dataDir: string
   /** See StoreLocation. */
   readonly moveFrom: string | undefined
-  /** The identity as it is now; a reload changes what it returns. */
+  /** Returns the current RPC TLS identity, which a reload can change. */
   readonly identity: () => TlsIdentity | undefined
-  /** The HTTPS port's, likewise. */
+  /** Returns the current HTTPS identity. */
   readonly https: () => TlsIdentity | undefined
-  /** The one that is configured for gRPC, likewise. */
+  /** Returns the currently configured gRPC identity. */
   readonly grpc: () => TlsIdentity | undefined
-  /** The rest of the TLS settings, likewise. */
+  /** Returns the remaining current TLS settings. */
   readonly tls: () => TlsConfig
 }
 
@@ -25,10 +27,10 @@ export interface CoreDependencies {
   readonly metrics: Metrics
   readonly clock: Clock
   readonly random: Random
-  /** Opens the store instead of the configured one, for servers of one process that share it. */
+  /** Replaces the configured store, for servers that run in one process and share a store. */
   readonly openStore?: (() => Promise<Engine>) | undefined
-  /** Aborted when the server is stopped before it has begun. */
+  /** Aborted if the server is stopped during startup. */
   readonly signal: AbortSignal
-  /** Called when the other servers have removed this one from the members of the store. */
+  /** Called when the other servers have removed this server from the store's membership. */
   readonly onRemoved: () => void
 }

@@ -1,4 +1,6 @@
-/** The gossip pools of a core, with the tags by which servers know each other. */
+/**
+ * Starts a server's gossip pools, with the tags that identify it as a server.
+ */
 import { serverTags, type WanLink } from '#federation'
 import { type Gossip, startGossip } from '#gossip'
 import { SCHEMA } from '#state'
@@ -6,9 +8,9 @@ import { type GrpcAddresses, portOf } from '../listeners.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /**
- * Starts gossip in the LAN pool and, where there is one, in the WAN pool.
+ * Starts the LAN gossip pool and, if enabled, the WAN pool.
  *
- * @param open - the ports that gossip tells everyone
+ * @param open - the bound ports to advertise
  */
 export function startPools(
   { config, nodeId, dataDir, identity }: CoreOptions,

@@ -1,4 +1,6 @@
-/** The server port of a core: which part answers which protocol. */
+/**
+ * The server RPC port, and the handler for each protocol that is multiplexed on it.
+ */
 import type { Duplex } from 'node:stream'
 import { FairTurns } from '#base'
 import {
@@ -27,28 +29,28 @@ import type { Drain } from '../drain.ts'
 import { clientAgentsOf } from './client-agents.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** RPC calls that are begun per turn of the event loop, over all clients. */
+/** Maximum RPCs started per event-loop tick, across all clients. */
 const CALLS_PER_TURN = 16
 
-/** What a connection may ask for, where that is not everything. */
+/** Restricts a connection to one RPC method and a maximum body size. */
 interface CallLimits {
   readonly method: string
   readonly maxBodyBytes: number
 }
 
-/** All that a client agent can ask for before it has a certificate. */
+/** The only RPC that a client agent may call before it has a certificate. */
 const WITHOUT_CERTIFICATE: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
 
 /**
- * What answers at the port, connected once it is open: gossip tells others the port, so it begins later; the endpoints come
- * last.
+ * The components that handle traffic on the port. They are attached after the port is bound: first gossip, which
+ * advertises the port number, and then the endpoints.
  */
 export class Answering {
   gossip: Gossip | undefined
   endpoints: Endpoints | undefined
   state: State | undefined
 
-  /** Takes parts that are ready to answer. */
+  /** Attaches components that are ready to serve. */
   connect({ gossip = this.gossip, endpoints = this.endpoints, state = this.state }: Partial<Answering>): void {
     this.gossip = gossip
     this.endpoints = endpoints
@@ -57,15 +59,18 @@ export class Answering {
 }
 
 /**
- * Whether certificates tell servers from other callers. They do not where there are none, nor where servers of one
- * datacenter do not check each other's names.
+ * Whether certificates distinguish servers from other clients. They do not without TLS, or if servers do not verify
+ * each other's host names.
  */
 function namesServers({ config, identity, tls }: CoreOptions): boolean {
   if ((identity()?.caPem ?? '').trim() === '') return false
   return config.connect.enableMeshGatewayWanFederation || tls().internalRpc.verifyServerHostname
 }
 
-/** Opens the server port. Until its parts are connected, calls are refused unprocessed, and all else is closed. */
+/**
+ * Binds the server port. Until the handlers are attached, RPCs are rejected without being processed and other
+ * connections are closed.
+ */
 export async function listen(
   options: CoreOptions,
   { logSink, metrics, clock }: CoreDependencies,
@@ -106,7 +111,7 @@ export async function listen(
     setting: 'ports.server',
     identity,
     verifyIncoming: () => tls().internalRpc.verifyIncoming,
-    // Servers of other datacenters check each other's names; nobody else speaks to a server through gateways.
+    // With WAN federation, only servers connect through mesh gateways, so require a server name in the certificate.
     admits: (names) => !config.connect.enableMeshGatewayWanFederation || isServerCertificate(names, config.domain),
     limits: {
       connectionsPerClient: config.limits.rpcMaxConnsPerClient,

@@ -1,6 +1,6 @@
 /**
- * A server's core: everything that other servers see of it. What users see (HTTP, DNS, this agent's own services) stands on
- * top of it in agent.ts.
+ * A server's core: the components that other servers interact with. agent.ts builds the user-facing layer (HTTP, DNS,
+ * local services) on top of it.
  */
 import { type Logger, messageOf } from '#base'
 import type { Endpoints } from '#endpoints'
@@ -28,7 +28,7 @@ import type { CoreDependencies, CoreOptions } from './options.ts'
 export interface ServerCore {
   readonly engine: Engine
   readonly store: OpenStore
-  /** Aborted, with the reason, when this server must not go on serving. */
+  /** Aborted, with the reason, if this server must shut down. */
   readonly mustEnd: AbortSignal
   readonly state: State
   readonly gossip: Gossip
@@ -41,17 +41,20 @@ export interface ServerCore {
   readonly servers: DatacenterServers
   readonly proxies: FollowingProxies
   readonly certificates: Certificates
-  /** "ip:port" of the server port, as others are told it. */
+  /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
-  /** Answers the calls of other servers from now on. Before, a start that fails can take back all that it made. */
+  /**
+   * Starts serving RPCs from other servers. Until then, a failed start can still roll back everything that it created.
+   */
   open(): void
 }
 
 /**
- * Starts the core: its store, its network, its data, and what works with them. Resolves when it leads, or knows who does.
+ * Starts the store, the network, the state and the components that use them. Resolves once this server is the leader or
+ * knows the leader.
  *
- * @param started - has, also after a failure, the parts that run
- * @throws HanseError of the part that cannot start
+ * @param started - collects the running components, even if the start fails
+ * @throws HanseError from the component that failed to start
  */
 export async function startServerCore(
   options: CoreOptions,
@@ -64,7 +67,7 @@ export async function startServerCore(
   const isFederated = config.connect.enableMeshGatewayWanFederation
   const log = logSink.logger('agent.server')
 
-  // What the parts below work with: it runs from here on.
+  // Start the infrastructure that the components below depend on.
   const ownStore = await openOwnStore(options, dependencies, started)
   const tokens = new AgentTokens(
     { dataDir: options.dataDir, persist: acl.enableTokenPersistence, configured: acl.tokens },
@@ -73,11 +76,12 @@ export async function startServerCore(
   const network = await startNetwork(options, dependencies, started)
   const { gossip, rpcAddress, calls } = network
   const { store, state, mustEnd } = await openData(options, dependencies, { ...network, ownStore }, started)
-  // Not before the store is open: a second server of the same directory fails there, and must leave the token of the first.
+  // Only after the store is open: a second server using the same directory fails there, and must not overwrite the
+  // first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
 
-  // The parts know each other before any of them runs.
+  // Construct and wire all components before starting any of them.
   const certificates = new Certificates(datacenter, { ...options, state, clock, log, metrics })
   const federation = new Federation(
     { datacenter, primaryDatacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated },
@@ -114,7 +118,8 @@ export async function startServerCore(
   const endpoints = makeEndpoints(options, dependencies, parts)
   federation.connect(endpoints)
 
-  // The drain is added last, so it comes first at the end: callers go elsewhere while all parts still answer.
+  // Start the components. The drain is added last, so it runs first at shutdown: clients move to other servers while
+  // all components still work.
   tokens.onSet((kind) => kind === 'replication' && federation.retryReplication())
   started.add(federation, (running) => running.stop()).start()
   if (ca) await started.add(ca, (running) => running.stop()).start()
@@ -139,9 +144,9 @@ export async function startServerCore(
   }
 }
 
-/** Tells the LAN pool, as Consul's leaders do, who leads from now on. */
+/** Announces the new leader to the LAN pool with a user event, as Consul does. */
 function announceLeader(gossip: Gossip, nodeName: string, log: Logger): void {
   void gossip.lan.userEvent('consul:new-leader', Buffer.from(nodeName), false).catch((error: unknown) => {
-    log.debug('the pool was not told of its leader', { error: messageOf(error) })
+    log.debug('failed to announce the new leader to the LAN pool', { error: messageOf(error) })
   })
 }

@@ -1,13 +1,13 @@
 /**
- * Waiting for the other servers until there is an etcd to bootstrap with them or to join.
+ * Waits for other servers until this server can either bootstrap an etcd cluster with them or join an existing one.
  */
 import type { Clock, Logger, Random } from '#base'
 import { Bootstrap, type Decision, type InitialMember } from './bootstrap.ts'
 import type { EtcdPeers } from './peers.ts'
 
-/** How long the LAN pool may be silent before it is looked at again. */
+/** Maximum time between re-evaluations if the LAN pool reports no change. */
 const LOOK_MS = 1_000
-/** How often the log says which servers are waited for. */
+/** How often the wait is logged. */
 const SAY_MS = 10_000
 const NONCE_BYTES = 6
 
@@ -20,10 +20,10 @@ export interface AgreementDependencies {
 }
 
 /**
- * Tells the others what this server sees, until there is an etcd to bootstrap or to join.
+ * Gossips this server's view of its peers until there is an etcd cluster to bootstrap or join.
  *
- * @param expect - how many servers bootstrap it together; 0: this one only joins
- * @throws the reason of the signal
+ * @param expect - number of servers that bootstrap together; 0 means that this server only joins
+ * @throws the signal's reason
  */
 export async function agree(
   self: InitialMember,
@@ -41,16 +41,16 @@ export async function agree(
       toldMs = clock.nowMs()
       if (gone.length > 0) {
         log.warn(
-          'waiting for servers that may have bootstrapped etcd before they went; restart this one if they never return',
+          'waiting for servers that may have bootstrapped etcd before they disappeared; restart this server if they will not return',
           {
             servers: gone.join(','),
           },
         )
       } else if (expect === 0) {
-        log.info('waiting for a server that is a member of etcd, to join it; the first server needs bootstrap_expect', {
+        log.info('waiting for an existing etcd member to join; the first server needs bootstrap_expect', {
           present,
         })
-      } else log.info('waiting for other servers, to bootstrap etcd with them', { present, expect })
+      } else log.info('waiting for other servers to bootstrap etcd', { present, expect })
     }
     await peers.changed(LOOK_MS, signal)
   }

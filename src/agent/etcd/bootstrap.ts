@@ -1,43 +1,45 @@
 /**
- * How the first servers of a datacenter agree to bootstrap an etcd together, and how later ones find it. Pure.
+ * The protocol by which a datacenter's first servers agree to bootstrap an etcd cluster, and by which later servers
+ * find it. No I/O.
  *
- * Each server sees others by gossip, and tells them a proposal: a digest of all servers that it sees. When the proposals of
- * all servers that a server sees equal its own, it bootstraps etcd with the first `expect` of them by name, and never with
- * others. A server that sees others bootstrap takes part if it is one of these members; all others join once etcd runs.
+ * Each server gossips a proposal: a digest of all the servers that it sees. When every server that it sees has the same
+ * proposal, it bootstraps etcd with exactly the first `expect` of them by name. A server that sees others bootstrapping
+ * takes part if it is one of those members. All other servers join once etcd is running.
  *
- * What a server sees may be old, so a proposal has to bind whoever made it:
+ * A server's view may be stale, so a proposal must be binding:
  *
- * - Each server has a nonce that changes with the servers that it sees, and the digest is over all nonces. A server that has
- *   made a new proposal can no longer be counted for the one before it, because that has its old nonce.
- * - A server that made a proposal, and no longer sees most of its members, makes no other: they may have bootstrapped etcd.
+ * - Each server has a nonce that changes whenever its view changes, and the digest covers all nonces. Once a server
+ *   makes a new proposal, it no longer counts towards the previous one, which has its old nonce.
+ * - A server that no longer sees a majority of the members of an earlier proposal makes no new proposal, because those
+ *   members may have bootstrapped etcd.
  *
- * So of two proposals that share a server, at most one gets the quorum of etcd. Servers that have never seen each other
- * cannot know better: as with Consul, `bootstrap_expect` should be more than half of the servers.
+ * So if two proposals share a server, at most one of them reaches etcd quorum. Servers that have never seen each other
+ * can still split: as with Consul, `bootstrap_expect` should be more than half of the servers.
  *
- * etcd makes the IDs of cluster and members from a token. It begins with a digest of the members, by which a server knows that it is
- * one of them, and ends with a part of the proposal, which never comes again: else a member of a cluster that was lost could be elected,
- * with its old log, in one that is bootstrapped under the same names.
+ * etcd derives cluster and member IDs from the initial cluster token. The token starts with a digest of the members,
+ * which tells a server whether it is one of them, and ends with a unique part of the proposal. Without that part, a
+ * member of a lost cluster could be elected, with its old log, in a new cluster that has the same names.
  */
 import { createHash } from 'node:crypto'
 import type { EtcdCandidate } from './candidates.ts'
 
-/** Proposals that are remembered. */
+/** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
-/** Begins each nonce but those of earlier releases, for which the token is the digest of the members alone. */
+/** Prefix of every nonce, except in earlier releases, whose token is only the digest of the members. */
 const NONCE_MARK = '+'
 const UNIQUE_CHARACTERS = 8
 
-/** A server that is a member of etcd from the beginning. */
+/** An initial member of the etcd cluster. */
 export interface InitialMember {
   readonly name: string
   readonly peerUrl: string
 }
 
-/** What a server does next: it waits, bootstraps etcd with others, or joins an etcd that runs. */
+/** A server's next step: wait, bootstrap etcd with other servers, or join a running cluster. */
 export type Decision =
   /**
-   * Tell this proposal (empty: none), and look again. `gone`: members of an earlier proposal that are not seen any more and
-   * may have bootstrapped etcd.
+   * Gossip this proposal (empty for none) and re-evaluate later. `gone` lists members of an earlier proposal that have
+   * disappeared and may have bootstrapped etcd.
    */
   | { readonly kind: 'wait'; readonly proposal: string; readonly present: number; readonly gone: readonly string[] }
   | { readonly kind: 'bootstrap'; readonly token: string; readonly members: readonly InitialMember[] }
@@ -48,11 +50,11 @@ interface Proposal {
   readonly view: string
   readonly names: ReadonlySet<string>
   readonly members: readonly InitialMember[]
-  /** How its token begins. */
+  /** The prefix of the proposal's cluster token. */
   readonly digest: string
 }
 
-/** Decides, from what all servers tell by gossip, who bootstraps etcd. */
+/** Decides from the servers' gossip tags which of them bootstrap etcd. */
 export class Bootstrap {
   readonly #self: InitialMember
   readonly #expect: number
@@ -62,8 +64,8 @@ export class Bootstrap {
   #nonce = ''
 
   /**
-   * @param expect - how many servers bootstrap etcd together; 0: this one only joins
-   * @param newNonce - never returns the same twice
+   * @param expect - number of servers that bootstrap etcd together; 0 means that this server only joins
+   * @param newNonce - must return a unique value each time
    */
   constructor(self: InitialMember, expect: number, newNonce: () => string) {
     this.#self = self
@@ -76,7 +78,7 @@ export class Bootstrap {
     return this.#nonce
   }
 
-  /** @param others - all servers that are alive and tell how far they are */
+  /** @param others - all other live servers that advertise their etcd phase */
   decide(others: readonly EtcdCandidate[]): Decision {
     const running = others.filter(({ phase }) => phase === 'member')
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }
@@ -112,8 +114,9 @@ export class Bootstrap {
   }
 
   /**
-   * The proposal by which others bootstrap already, where this server is one of its members: it has made that proposal, or
-   * would make it now (after a restart), and none since then that could have been carried out without those others.
+   * Joins a bootstrap that other servers have already begun, if this server is one of its members. This server must
+   * have made that proposal, or would make it now (after a restart), and must have made no later proposal that could
+   * succeed without those servers.
    */
   #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): Decision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))
@@ -125,7 +128,7 @@ export class Bootstrap {
     return this.#isIn(adopted.members) ? { kind: 'bootstrap', token, members: adopted.members } : undefined
   }
 
-  /** The members that are gone of an earlier proposal, where these are most of its members. */
+  /** Returns the missing members of an earlier proposal, if they are a majority of its members. */
   #gone(names: ReadonlySet<string>): readonly string[] {
     for (const { members } of this.#proposals) {
       const gone = members.map(({ name }) => name).filter((name) => !names.has(name))

@@ -1,37 +1,40 @@
 /**
- * How servers tell each other, in a tag of the LAN pool, how far they are with their members of etcd. Pure.
+ * Encodes and parses the LAN gossip tag in which each server advertises the phase of its etcd member. No I/O.
  */
 import { asServer } from '#federation'
 import type { Member } from '#gossip'
 
-/** LAN tag that says how far a server is. */
+/** Name of the LAN gossip tag. */
 export const ETCD_TAG = 'etcd'
 
-/** Servers that know only earlier schemas are of releases that do not look after the members of etcd. */
+/** Servers with an older schema version run releases that do not reconcile etcd membership. */
 const UPKEEP_SCHEMA = 2
 
 const PHASES = ['waiting', 'bootstrapping', 'member'] as const
-/** How far a server has come with its member of etcd. */
+/** The startup phase of a server's etcd member. */
 export type EtcdPhase = (typeof PHASES)[number]
 
-/** What a server says of itself. */
+/** The etcd state that a server advertises. */
 export interface EtcdCandidate {
   readonly name: string
   readonly phase: EtcdPhase
   readonly clientUrl: string
   readonly peerUrl: string
-  /** Changes with the servers that it sees. */
+  /** Changes whenever the server's view of its peers changes. */
   readonly nonce: string
-  /** While it waits, what it proposes; while it bootstraps, the token of the new etcd; otherwise empty. */
+  /** The server's proposal while waiting, the new cluster's token while bootstrapping, and empty otherwise. */
   readonly proposal: string
 }
 
-/** Short, because all tags together have 512 bytes: the peer URL is the client URL with another port. */
+/**
+ * Encodes the tag compactly, because all tags share 512 bytes. The peer URL is sent as a port, since it has the client
+ * URL's host.
+ */
 export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
   return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')
 }
 
-/** The servers of this datacenter that are alive and tell how far they are. */
+/** Returns this datacenter's live servers that advertise an etcd phase. */
 export function candidatesAmong(members: readonly Member[], datacenter: string): readonly EtcdCandidate[] {
   return members.flatMap(({ name, tags, status }) => {
     if (status !== 'alive' || tags['role'] !== 'consul' || tags['dc'] !== datacenter) return []
@@ -41,16 +44,17 @@ export function candidatesAmong(members: readonly Member[], datacenter: string):
 }
 
 /**
- * Whether a server is the one that looks after the members of etcd for all: by its address the first of those that do so at all.
+ * Whether this server is responsible for reconciling etcd membership. That is the capable member with the lowest client
+ * URL.
  *
- * @param others - all members of the LAN pool but this server
+ * @param others - all members of the LAN pool except this server
  */
 export function looksAfterEtcd(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
   const able = others.filter((member) => (asServer(member)?.schema ?? 0) >= UPKEEP_SCHEMA)
   return candidatesAmong(able, datacenter).every((other) => other.phase !== 'member' || clientUrl < other.clientUrl)
 }
 
-/** Reads what a server says of its member of etcd in its gossip tag; undefined for a text that says nothing of it. */
+/** Parses a server's etcd gossip tag. Returns undefined if it is missing or malformed. */
 export function parseTag(name: string, tag: string): EtcdCandidate | undefined {
   const [said, clientUrl = '', peerPort = '', nonce = '', proposal = ''] = tag.split(' ')
   const phase = PHASES.find((each) => each === said)

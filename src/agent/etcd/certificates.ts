@@ -1,6 +1,6 @@
 /**
- * Mutual TLS with etcd. The own member has the certificate of the server port, which is checked before etcd begins, because
- * the others would only say that a handshake failed; an etcd that the user runs has settings for it.
+ * mTLS with etcd. The managed etcd member uses the server's RPC certificate, which is validated before etcd starts,
+ * because peers would report only a failed handshake. An external etcd has its own TLS settings.
  */
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -12,16 +12,16 @@ import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { readTlsFile } from '../tls-files.ts'
 
-/** The name that every server of the datacenter has, and nobody else. */
+/** Returns the DNS name that only the datacenter's servers have in their certificates. */
 export function serverNameOf({ datacenter, domain }: RuntimeConfig): string {
   return `server.${datacenter}.${domain}`
 }
 
 /**
- * The files that etcd is started with; undefined on loopback without any.
+ * Returns the TLS files for the etcd member, or undefined on loopback without TLS.
  *
- * @param host - where other members reach this one
- * @throws ETCD_CERTIFICATE where the other members would not accept what we show them
+ * @param host - the address advertised to other members
+ * @throws ETCD_CERTIFICATE if other members would reject the certificate
  */
 export function memberTls(
   config: RuntimeConfig,
@@ -31,22 +31,25 @@ export function memberTls(
   const { caFile, certFile, keyFile } = config.tls.internalRpc
   if (identity === undefined || caFile === '') {
     if (identity === undefined && isLoopback(host)) return undefined
-    throw agentError('ETCD_CERTIFICATE', { host, reason: 'tls.internal_rpc has no ca_file, cert_file and key_file' })
+    throw agentError('ETCD_CERTIFICATE', { host, reason: 'tls.internal_rpc must set ca_file, cert_file and key_file' })
   }
   const certificate = new X509Certificate(identity.certPem)
   const names = isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)
   if (names === undefined) {
-    throw agentError('ETCD_CERTIFICATE', { host, reason: `the certificate "${certFile}" is not valid for it` })
+    throw agentError('ETCD_CERTIFICATE', {
+      host,
+      reason: `the certificate "${certFile}" is not valid for that address`,
+    })
   }
   const serverName = serverNameOf(config)
   if (certificate.checkHost(serverName) === undefined) {
-    const reason = `the certificate "${certFile}" is not that of "${serverName}"`
+    const reason = `the certificate "${certFile}" is not valid for "${serverName}"`
     throw agentError('ETCD_CERTIFICATE', { host, reason })
   }
   return { ca: caFile, cert: certFile, key: keyFile, allowedName: serverName }
 }
 
-/** What this server shows to members of etcd; the same object as long as the certificate is the same. */
+/** Returns a getter for this server's etcd client identity, memoized until the certificate changes. */
 export function memberIdentity(
   identity: () => TlsIdentity | undefined,
   serverName: string,
@@ -64,11 +67,11 @@ export function memberIdentity(
   }
 }
 
-/** What we show to an etcd that the user runs. @throws TLS_FILE_UNREADABLE, X509_ codes of #codec */
+/** Reads the client identity for an external etcd. @throws TLS_FILE_UNREADABLE, X509_ codes of #codec */
 export function etcdIdentity(store: Extract<StoreConfig, { kind: 'named-etcd' }>): EtcdIdentity | undefined {
   const { caFile, certFile, keyFile, serverName } = store
   const pem = (setting: string, path: string) => Buffer.from(readTlsFile(setting, path))
-  // The runtime would say of a key with a passphrase only that something was cancelled.
+  // Parse the key first: for a passphrase-protected key, Node would report only that an operation was cancelled.
   const key = keyFile === '' ? undefined : pem('store.etcd.key_file', keyFile)
   if (key) privateKeyFromPem(key.toString('utf8'), keyFile)
   if (caFile === '' && certFile === '' && serverName === '') return undefined

@@ -1,5 +1,5 @@
 /**
- * `hanse tls ca create`: a new certificate authority, as two files in the working directory.
+ * `hanse tls ca create`: creates a CA certificate and key in the working directory.
  */
 import { CA_DAYS_DEFAULT, createCertificateAuthority } from '#codec'
 import type { Command } from '../command.ts'
@@ -10,18 +10,25 @@ const DOMAIN_DEFAULT = 'consul'
 
 export const command: Command = {
   name: 'tls ca create',
-  help: `Makes a certificate authority: <domain>-agent-ca.pem and its key <domain>-agent-ca-key.pem, in the working
-directory. All datacenters of a federation need certificates of one CA. Whoever has its key can become a server.`,
+  help: `Creates a CA in the working directory: the certificate <domain>-agent-ca.pem and the key <domain>-agent-ca-key.pem.
+All datacenters of a federation need certificates from the same CA. Anyone who has the CA key can join as a server.`,
   flags: {
-    days: { kind: 'number', value: 'days', help: `Days that it is valid, default ${CA_DAYS_DEFAULT}` },
-    domain: { kind: 'string', value: 'domain', help: `DNS domain of the datacenters, default ${DOMAIN_DEFAULT}` },
-    'common-name': { kind: 'string', value: 'name', help: 'Name of the CA' },
-    'cluster-id': { kind: 'string', value: 'id', help: 'ID of the cluster, as name spiffe://<id>.consul' },
-    'name-constraint': { kind: 'bool', help: 'Only names below the domain, and localhost, may be signed' },
+    days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${CA_DAYS_DEFAULT})` },
+    domain: { kind: 'string', value: 'domain', help: `DNS domain of the datacenters (default: ${DOMAIN_DEFAULT})` },
+    'common-name': { kind: 'string', value: 'name', help: 'Common name of the CA' },
+    'cluster-id': {
+      kind: 'string',
+      value: 'id',
+      help: 'Cluster ID, added to the certificate as the URI SAN spiffe://<id>.consul',
+    },
+    'name-constraint': {
+      kind: 'bool',
+      help: 'Add an X.509 name constraint that permits only the domain and localhost',
+    },
     'additional-name-constraint': {
       kind: 'list',
       value: 'domain',
-      help: 'With -name-constraint: a further domain; may be given several times',
+      help: 'With -name-constraint: an additional permitted domain; repeatable',
     },
   },
   async run({ flags, print }) {
@@ -29,7 +36,9 @@ directory. All datacenters of a federation need certificates of one CA. Whoever 
     checkFileName('domain', domain)
     const more = flags.list('additional-name-constraint')
     if (more.length > 0 && !flags.bool('name-constraint')) {
-      throw cliError('ARGUMENTS', { message: 'Make a CA: -additional-name-constraint needs -name-constraint' })
+      throw cliError('ARGUMENTS', {
+        message: 'Cannot create the CA: -additional-name-constraint requires -name-constraint',
+      })
     }
     const paths = { cert: `${domain}-agent-ca.pem`, key: `${domain}-agent-ca-key.pem` }
     refuseExisting(paths)
@@ -48,7 +57,7 @@ directory. All datacenters of a federation need certificates of one CA. Whoever 
   },
 }
 
-/** A value that becomes part of file names and of DNS names. @throws FLAG_VALUE */
+/** Validates a flag value that is used in file names and DNS names. @throws FLAG_VALUE */
 export function checkFileName(flag: string, value: string): void {
   if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(value)) return
   throw cliError('FLAG_VALUE', { flag, value, wanted: 'a name of letters, digits, dots, - and _' })

@@ -1,7 +1,7 @@
 /**
- * `hanse tls cert create`: a certificate for a server, a client or the command line, signed by the CA.
+ * `hanse tls cert create`: creates a certificate for a server, a client agent or the CLI, signed by the CA.
  *
- * Names in the certificates are those that servers look for in each other's: `server.<datacenter>.<domain>`.
+ * A server certificate has the name that servers verify in each other's certificates: `server.<datacenter>.<domain>`.
  *
  * Source: docs/protocol/rpc.md §2.
  */
@@ -16,7 +16,7 @@ import { checkFileName } from './ca-create.ts'
 
 const DATACENTER_DEFAULT = 'dc1'
 export const DOMAIN_DEFAULT = 'consul'
-/** Certificates of one kind are numbered up to here. */
+/** Upper bound of the sequence number in file names. */
 const MAX_NUMBER = 10_000
 const KINDS = ['server', 'client', 'cli'] as const
 type CertificateKind = (typeof KINDS)[number]
@@ -26,7 +26,7 @@ const SERVER_WARNING = `==> WARNING: Server Certificates grants authority to bec
     and all ACL tokens. Do not distribute them to production hosts
     that are not server nodes. Store them as securely as CA keys.`
 
-/** @throws ARGUMENTS when none or several are asked for */
+/** @throws ARGUMENTS unless exactly one kind is selected */
 function kindOf(flags: Flags): CertificateKind {
   const asked = KINDS.filter((kind) => flags.bool(kind))
   const [kind] = asked
@@ -34,32 +34,32 @@ function kindOf(flags: Flags): CertificateKind {
     throw cliError('ARGUMENTS', { message: 'Please provide either -server, -client, or -cli' })
   }
   if (flags.has('node') && kind !== 'server') {
-    throw cliError('ARGUMENTS', { message: 'Make a certificate: -node goes with -server' })
+    throw cliError('ARGUMENTS', { message: 'Cannot create the certificate: -node requires -server' })
   }
   return kind
 }
 
-/** Flags that say what is in a certificate, beside its datacenter. */
+/** Flags for the contents of a certificate, other than its datacenter. */
 export const CERTIFICATE_FLAGS = {
-  domain: { kind: 'string', value: 'domain', help: `DNS domain, default ${DOMAIN_DEFAULT}` },
-  days: { kind: 'number', value: 'days', help: `Days that it is valid, default ${CERTIFICATE_DAYS_DEFAULT}` },
-  'additional-dnsname': { kind: 'list', value: 'name', help: 'A further DNS name; may be given several times' },
+  domain: { kind: 'string', value: 'domain', help: `DNS domain (default: ${DOMAIN_DEFAULT})` },
+  days: { kind: 'number', value: 'days', help: `Validity period in days (default: ${CERTIFICATE_DAYS_DEFAULT})` },
+  'additional-dnsname': { kind: 'list', value: 'name', help: 'Additional DNS SAN; repeatable' },
   'additional-ipaddress': {
     kind: 'list',
     value: 'address',
-    help: 'A further IP address; may be given several times',
+    help: 'Additional IP address SAN; repeatable',
   },
 } as const satisfies FlagSpecs
 
-/** Whom a certificate is for. */
+/** The subject of a certificate. */
 export interface CertificateOwner {
   readonly kind: CertificateKind
   readonly datacenter: string
-  /** The name of one server, or `*` for any of the datacenter. */
+  /** A server's node name, or `*` for any server of the datacenter. */
   readonly node: string | undefined
 }
 
-/** The contents of a certificate. That of the command line does not say what its key may be used for. */
+/** Returns the names, validity and key usage of a certificate. A CLI certificate has no extended key usage. */
 export function certificateContents(
   { kind, datacenter, node }: CertificateOwner,
   flags: Flags,
@@ -80,7 +80,7 @@ export function certificateContents(
   }
 }
 
-/** The first free number. @throws FILE_EXISTS when all are taken */
+/** Returns the file paths with the lowest unused sequence number. @throws FILE_EXISTS if all numbers are used */
 function freePaths(prefix: string): PemPaths {
   for (let number = 0; number < MAX_NUMBER; number++) {
     const paths = { cert: `${prefix}-${number}.pem`, key: `${prefix}-${number}-key.pem` }
@@ -101,21 +101,21 @@ function readCa(path: string): string {
 
 export const command: Command = {
   name: 'tls cert create',
-  help: `Makes a certificate and its key, signed by a CA that \`hanse tls ca create\` made, in the working directory:
-<dc>-<server, client or cli>-<domain>-<number>.pem and …-key.pem. Existing files are left alone: the number grows.`,
+  help: `Creates a certificate and key, signed by a CA from \`hanse tls ca create\`, in the working directory. The files are named
+<dc>-<server, client or cli>-<domain>-<number>.pem and …-key.pem. The number is incremented so that no file is overwritten.`,
   flags: {
-    server: { kind: 'bool', help: 'For a server' },
-    client: { kind: 'bool', help: 'For a client agent' },
-    cli: { kind: 'bool', help: 'For the command line' },
-    dc: { kind: 'string', value: 'name', help: `Datacenter, default ${DATACENTER_DEFAULT}` },
+    server: { kind: 'bool', help: 'Create a server certificate' },
+    client: { kind: 'bool', help: 'Create a client agent certificate' },
+    cli: { kind: 'bool', help: 'Create a CLI certificate' },
+    dc: { kind: 'string', value: 'name', help: `Datacenter (default: ${DATACENTER_DEFAULT})` },
     ...CERTIFICATE_FLAGS,
     node: {
       kind: 'string',
       value: 'name',
-      help: 'With -server: a name for one server alone, <node>.server.<dc>.<domain>',
+      help: 'With -server: add the node-specific SAN <node>.server.<dc>.<domain>',
     },
-    ca: { kind: 'string', value: 'file', help: 'Certificate of the CA, default <domain>-agent-ca.pem' },
-    key: { kind: 'string', value: 'file', help: 'Its key, default <domain>-agent-ca-key.pem' },
+    ca: { kind: 'string', value: 'file', help: 'CA certificate (default: <domain>-agent-ca.pem)' },
+    key: { kind: 'string', value: 'file', help: 'CA private key (default: <domain>-agent-ca-key.pem)' },
   },
   async run({ flags, print }) {
     const kind = kindOf(flags)

@@ -1,5 +1,6 @@
 /**
- * `hanse troubleshoot call`: why a service can or cannot call another, hop by hop, with what mends the first that is broken.
+ * `hanse troubleshoot call`: diagnoses a call between two services hop by hop, and suggests a fix for the first broken
+ * hop.
  */
 import { visibleText } from '#base'
 import { CALL_DIAGNOSIS, type CallDiagnosis } from '#client'
@@ -14,22 +15,22 @@ const JSON_INDENT = '    '
 
 type Hop = CallDiagnosis['Hops'][number]
 
-/** The exit status that says what is found. */
+/** Maps a diagnosis to the command's exit status. */
 export const diagnosisStatus = ({ Verdict }: CallDiagnosis): number => STATUS[Verdict] ?? 2
 
-/** What works is one line each; of the rest, what to do stands below it. */
+/** A working hop gets one line. Any other hop is followed by its suggested fix. */
 function hopLines({ State, Text, Hint, Command }: Hop): readonly string[] {
   const line = `  ${MARKS[State] ?? '?'} ${Text}`
   if (State === 'works') return [line]
   return [line, ...(Hint === '' ? [] : [`      ${Hint}`]), ...(Command === '' ? [] : [`      $ ${Command}`])]
 }
 
-/** What is found of a call, for people. */
+/** Formats a diagnosis for the terminal. */
 export function prettyDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string {
   const first = Hops.find(({ State }) => State === Verdict)
   const remedy = Verdict === 'works' || !first ? [] : [first.Hint, first.Command && `$ ${first.Command}`]
   const head = [Text, ...remedy.filter((line) => line !== '').map((line) => `  ${line}`)]
-  // The first broken hop has said all above.
+  // The fix for the first broken hop is already in the heading.
   const rest = Hops.flatMap((hop) => (hop === first && Verdict !== 'works' ? hopLines(hop).slice(0, 1) : hopLines(hop)))
   return visibleText([...head, '', ...rest].join('\n'))
 }
@@ -37,23 +38,23 @@ export function prettyDiagnosis({ Text, Verdict, Hops }: CallDiagnosis): string 
 export const command: Command = {
   name: 'troubleshoot call',
   usage: 'SOURCE DESTINATION',
-  help: `Follows a call through the mesh, as the servers of both datacenters know it: registrations, sidecars and what Envoy refuses of its
-configuration, certificates, config entries, intentions, mesh gateways, healthy instances. The first line says whether the
-call works, or what keeps it from working, and the next ones what to do. What the token may not see is said to be unknown.`,
+  help: `Traces a call through the mesh, using the state of the servers in both datacenters. Checks registrations, sidecars, rejected xDS
+updates, certificates, config entries, intentions, mesh gateways and healthy instances. The first line of output states whether the call
+works or why it fails, followed by a suggested fix. Steps that the token is not permitted to read are reported as unknown.`,
   args: [2, 2],
   flagsAnywhere: true,
-  exits: { 1: 'the call fails', 2: 'nothing is seen that is broken, but not all can be seen' },
+  exits: { 1: 'the call fails', 2: 'no problem was found, but some steps could not be checked' },
   flags: {
     ...CLIENT_FLAGS,
     datacenter: {
       kind: 'string',
       value: 'name',
-      help: 'Datacenter of the called service, default where the upstream of the caller leads',
+      help: 'Datacenter of the destination service (default: the datacenter of the caller’s upstream)',
     },
-    method: { kind: 'string', value: 'method', help: 'Of the HTTP request that is followed, default GET' },
-    path: { kind: 'string', value: 'path', help: 'Of the HTTP request, default /' },
-    header: { kind: 'list', value: 'name: value', help: 'Of the HTTP request; may be given several times' },
-    format: { kind: 'string', value: 'pretty or json', help: 'How to show it, default pretty' },
+    method: { kind: 'string', value: 'method', help: 'HTTP method of the traced request (default: GET)' },
+    path: { kind: 'string', value: 'path', help: 'HTTP path of the traced request (default: /)' },
+    header: { kind: 'list', value: 'name: value', help: 'HTTP header of the traced request; repeatable' },
+    format: { kind: 'string', value: 'pretty or json', help: 'Output format (default: pretty)' },
   },
   run(context) {
     const { flags, args, print } = context
@@ -66,11 +67,12 @@ call works, or what keeps it from working, and the next ones what to do. What th
       method: flags.string('method'),
       path: flags.string('path'),
       header: flags.list('header'),
-      // The flag says where the called service is: the agent's own datacenter is asked, which the caller is in.
+      // Here -datacenter names the destination. The request itself goes to the agent's datacenter, where the caller
+      // runs.
       dc: '',
     }
     return withAgent(context, async (agent) => {
-      const found = await agent.get('Error following the call', CALL_DIAGNOSIS, query)
+      const found = await agent.get('Error tracing the call', CALL_DIAGNOSIS, query)
       print(
         format === 'json' ? goJson(CALL_DIAGNOSIS.kind.toJson(found), { indent: JSON_INDENT }) : prettyDiagnosis(found),
       )

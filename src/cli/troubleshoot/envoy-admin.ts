@@ -1,5 +1,5 @@
 /**
- * What an Envoy says of itself at its admin interface: its upstreams, the clusters that they lead to, and how these are.
+ * Reads an Envoy's upstreams, clusters, endpoint health, certificates and counters from its admin API.
  */
 import { HttpClient, listOf } from '#client'
 import { any, int, pointer, string, struct } from '#codec'
@@ -10,7 +10,7 @@ export const ADMIN_FLAGS: FlagSpecs = {
   'envoy-admin-endpoint': {
     kind: 'string',
     value: 'address:port',
-    help: 'Where the admin interface of the Envoy listens, mostly 127.0.0.1:19000 (required)',
+    help: 'Address of Envoy’s admin API, usually 127.0.0.1:19000 (required)',
   },
 }
 
@@ -57,36 +57,36 @@ const STATS = {
   kind: struct('Stats', { stats: listOf(struct('Stat', { name: string, value: int })) }),
 } as const
 
-/** A service that the application of an Envoy calls. */
+/** An upstream service in an Envoy's configuration. */
 export interface EnvoyUpstream {
-  /** Such as `api`; empty for one that is called by its own address. */
+  /** The upstream's name, such as `api`. Empty for a transparent proxy upstream, which is matched by IP address. */
   readonly id: string
-  /** Its own addresses, where the Envoy catches all calls. */
+  /** The upstream's IP addresses, in transparent proxy mode. */
   readonly ips: readonly string[]
   readonly clusters: readonly string[]
 }
 
-/** What is known of an Envoy. */
+/** The state read from Envoy's admin API. */
 export interface EnvoyFacts {
   readonly upstreams: readonly EnvoyUpstream[]
-  /** How many healthy endpoints each cluster has. */
+  /** Number of healthy endpoints, by cluster name. */
   readonly healthy: ReadonlyMap<string, number>
-  /** When its certificates end, as RFC 3339 text. */
+  /** Certificate expiry times in RFC 3339 format. */
   readonly certificateEnds: readonly string[]
   readonly refused: number
   readonly failedConnections: number
 }
 
-/** Envoys catch all calls of an application at this listener. */
+/** The listener that receives all outbound traffic in transparent proxy mode. */
 const OUTBOUND = 'outbound_listener'
-/** Listeners that are no upstreams. */
+/** Matches the listeners that do not belong to an upstream. */
 const OTHERS = /^(?:public_listener|outbound_listener|exposed_path_|envoy_|default|http:)/
 
-/** Asks an Envoy. @throws ARGUMENTS without its address; API_UNREACHABLE and the like */
+/** Queries Envoy's admin API. @throws ARGUMENTS if the address is missing; API_UNREACHABLE and other client errors */
 export async function askEnvoy({ flags, signal }: CommandContext): Promise<EnvoyFacts> {
   const address = flags.string('envoy-admin-endpoint')
   if (!address) {
-    const message = 'Ask an Envoy: -envoy-admin-endpoint is needed, mostly 127.0.0.1:19000'
+    const message = 'The -envoy-admin-endpoint flag is required (usually 127.0.0.1:19000)'
     throw cliError('ARGUMENTS', { message })
   }
   const client = new HttpClient({ address, signal })
@@ -144,14 +144,14 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
   })
 }
 
-/** The clusters that a part of the configuration leads to, through the routes that it names. */
+/** Returns the clusters that a piece of configuration routes to, directly or through RDS route configurations. */
 function clustersIn(part: unknown, routes: ReadonlyMap<string, unknown>): readonly string[] {
   const named = valuesOf(part, 'route_config_name').flatMap((name) => clustersIn(routes.get(name), new Map()))
   const weighted = membersOf(part, 'weighted_clusters').flatMap((each) => valuesOf(each, 'name'))
   return [...new Set([...valuesOf(part, 'cluster'), ...weighted, ...named])]
 }
 
-/** Every text under a key, however deep. */
+/** Returns all string values of a key, at any depth. */
 function valuesOf(part: unknown, key: string): readonly string[] {
   return membersOf(part, key).filter((value) => typeof value === 'string')
 }

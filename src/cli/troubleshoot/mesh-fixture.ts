@@ -1,5 +1,5 @@
 /**
- * For tests: commands at a real server, and sidecars of its services in this process.
+ * Test fixture: runs CLI commands against a real server, and runs its services' sidecars in this process.
  */
 import type { TestContext } from 'node:test'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
@@ -8,7 +8,7 @@ import { followRuleset, GRACE_MS, Sidecar } from '#proxy'
 import type { TestServer } from '../../../test/support/servers.ts'
 import { runCommand } from '../test-run.ts'
 
-/** Runs commands against a server, each as one line; words in quotes stay together. */
+/** Returns a function that runs a command line against a server. Single quotes group words into one argument. */
 export const terminalOf = ({ agent }: TestServer, token?: string) => {
   const env = { CONSUL_HTTP_ADDR: agent.ports.http[0] ?? '', CONSUL_HTTP_TOKEN: token }
   return (line: string) => {
@@ -17,7 +17,7 @@ export const terminalOf = ({ agent }: TestServer, token?: string) => {
   }
 }
 
-/** Runs the sidecar of a service in this process, until the test is over. */
+/** Runs a service's sidecar in this process until the test ends. */
 export function runSidecar(context: TestContext, { agent }: TestServer, id: string, token = ''): void {
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger }
   const sidecar = new Sidecar({ ...dependencies, metrics: new Metrics() })

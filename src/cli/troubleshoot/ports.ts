@@ -1,14 +1,14 @@
 /**
- * `hanse troubleshoot ports`: whether the ports of a server take connections from this machine.
+ * `hanse troubleshoot ports`: checks whether a server's TCP ports accept connections from this host.
  */
 import { connect } from 'node:net'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 
-/** Those that a server has open unless it is configured otherwise: DNS, HTTP, gossip of both pools, the server port. */
+/** A server's default ports: DNS, HTTP, LAN gossip, WAN gossip and server RPC. */
 const DEFAULT_PORTS = '8600,8500,8301,8302,8300'
 const MAX_PORT = 65_535
-/** A firewall that drops packets says nothing at all. */
+/** Needed because a firewall that drops packets produces no error. */
 const SILENCE_MS = 5_000
 
 /** @throws FLAG_VALUE */
@@ -35,10 +35,10 @@ function isOpen(host: string, port: number, signal: AbortSignal): Promise<boolea
 
 export const command: Command = {
   name: 'troubleshoot ports',
-  help: 'Opens a TCP connection to each port and closes it again. Gossip needs its ports by UDP too, which this does not try.',
+  help: 'Opens and closes a TCP connection to each port. Gossip also needs its ports over UDP, which this command does not test.',
   flags: {
-    host: { kind: 'string', value: 'address', help: 'Name or address of the server, default localhost' },
-    ports: { kind: 'string', value: 'ports', help: `With commas between, default ${DEFAULT_PORTS}` },
+    host: { kind: 'string', value: 'address', help: 'Host name or IP address of the server (default: localhost)' },
+    ports: { kind: 'string', value: 'ports', help: `Comma-separated list of ports (default: ${DEFAULT_PORTS})` },
   },
   exits: { 1: 'a port is closed' },
   async run({ flags, print, signal }) {

@@ -1,5 +1,5 @@
 /**
- * `hanse troubleshoot proxy`: whether an Envoy has all that it takes to call one service.
+ * `hanse troubleshoot proxy`: checks that an Envoy has the configuration needed to call an upstream.
  */
 import { systemClock, visibleText } from '#base'
 import type { Command, Flags } from '../command.ts'
@@ -12,7 +12,7 @@ interface Finding {
   readonly remedy?: string
 }
 
-const SEE_CALL = 'hanse troubleshoot call SOURCE DESTINATION asks the servers why'
+const SEE_CALL = 'run hanse troubleshoot call SOURCE DESTINATION to find the cause'
 
 function findings(facts: EnvoyFacts, { id, ip }: { readonly id: string; readonly ip: string }): readonly Finding[] {
   const nowMs = systemClock.wallMs()
@@ -20,18 +20,18 @@ function findings(facts: EnvoyFacts, { id, ip }: { readonly id: string; readonly
   const own: Finding[] = [
     {
       isGood: ended.length === 0,
-      text: ended.length === 0 ? 'Certificates are valid' : `Certificate has ended at ${ended[0]}`,
-      remedy: 'see whether the Envoy reaches its server',
+      text: ended.length === 0 ? 'Certificates are valid' : `Certificate expired at ${ended[0]}`,
+      remedy: 'check that Envoy can reach its xDS server',
     },
     {
       isGood: facts.refused === 0,
       text: `Envoy has ${facts.refused} rejected configurations`,
-      remedy: 'hanse connect status shows what it refuses, and why',
+      remedy: 'hanse connect status shows which xDS updates it rejected, and why',
     },
     {
       isGood: facts.failedConnections === 0,
       text: `Envoy has detected ${facts.failedConnections} connection failure(s)`,
-      remedy: 'instances, or the gateways before them, did not answer at some time',
+      remedy: 'some connections to upstream instances, or to the gateways in front of them, have failed',
     },
   ]
   const upstream = facts.upstreams.find((each) => (id === '' ? each.ips.includes(ip) : each.id === id))
@@ -56,7 +56,7 @@ function upstreamIn(flags: Flags): { readonly id: string; readonly ip: string } 
   const [id = '', ip = ''] = [flags.string('upstream-envoy-id'), flags.string('upstream-ip')]
   if ((id === '') === (ip === '')) {
     const message =
-      'Look at an Envoy: one of -upstream-envoy-id and -upstream-ip is needed; hanse troubleshoot upstreams lists them'
+      'Specify exactly one of -upstream-envoy-id or -upstream-ip; hanse troubleshoot upstreams lists the values'
     throw cliError('ARGUMENTS', { message })
   }
   return { id, ip }
@@ -64,12 +64,12 @@ function upstreamIn(flags: Flags): { readonly id: string; readonly ip: string } 
 
 export const command: Command = {
   name: 'troubleshoot proxy',
-  help: 'Asks an Envoy at its admin interface whether it has the listener, the clusters and healthy endpoints of a service.',
-  exits: { 1: 'something is missing, or has failed' },
+  help: 'Uses Envoy’s admin API to check that it has the listener, the clusters and healthy endpoints for an upstream service.',
+  exits: { 1: 'a check failed' },
   flags: {
     ...ADMIN_FLAGS,
-    'upstream-envoy-id': { kind: 'string', value: 'id', help: 'The service, as it is registered as an upstream' },
-    'upstream-ip': { kind: 'string', value: 'address', help: 'The address of the service, with a transparent proxy' },
+    'upstream-envoy-id': { kind: 'string', value: 'id', help: 'Name of an explicit upstream' },
+    'upstream-ip': { kind: 'string', value: 'address', help: 'IP address of the upstream, in transparent proxy mode' },
   },
   async run(context) {
     const upstream = upstreamIn(context.flags)

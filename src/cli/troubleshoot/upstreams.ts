@@ -1,5 +1,5 @@
 /**
- * `hanse troubleshoot upstreams`: the services that the application of an Envoy can call.
+ * `hanse troubleshoot upstreams`: lists the upstream services in an Envoy's configuration.
  */
 import { visibleText } from '#base'
 import type { Command } from '../command.ts'
@@ -7,8 +7,8 @@ import { ADMIN_FLAGS, askEnvoy } from './envoy-admin.ts'
 
 export const command: Command = {
   name: 'troubleshoot upstreams',
-  help: `Asks an Envoy at its admin interface. What it prints is what \`hanse troubleshoot proxy\` takes: names for -upstream-envoy-id, and where
-the Envoy catches all calls (transparent proxy), addresses for -upstream-ip.`,
+  help: `Lists an Envoy's upstreams, using its admin API. Pass the output to \`hanse troubleshoot proxy\`: a name as -upstream-envoy-id or,
+in transparent proxy mode, an IP address as -upstream-ip.`,
   flags: ADMIN_FLAGS,
   async run(context) {
     const { upstreams } = await askEnvoy(context)
