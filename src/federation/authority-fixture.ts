@@ -1,10 +1,12 @@
-/** Roots with their keys, for tests in which a primary is known by them. */
+/**
+ * Test fixture: CA roots with their keys, which identify a primary datacenter.
+ */
 import { X509Certificate } from 'node:crypto'
 import { CARoot, createCertificateAuthority } from '#codec'
 import { StoredAuthority } from '#state'
 
 const made = new Map<string, { readonly root: CARoot; readonly authority: StoredAuthority }>()
-/** The certificate authority that a test calls by this name. */
+/** Returns the test CA with this name, creating it on first use. */
 export function authorityOf(name: string) {
   const known = made.get(name)
   if (known !== undefined) return known

@@ -1,5 +1,5 @@
 /**
- * Policies, roles and tokens made by chance, and what they come to: for tests that hold whatever there is.
+ * Generates random ACL policies, roles and tokens for property-based tests, and evaluates their permissions.
  */
 import {
   type Authorizer,
@@ -15,16 +15,16 @@ import { seededRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { ReadTx } from '#state'
 
-/** A policy that is built in. */
+/** ID of a built-in policy. */
 const READ_ONLY = '00000000-0000-0000-0000-000000000002'
 export const id = (kind: number, n: number) => `${kind}${n}`.padStart(8, '0').concat('-1111-4111-8111-111111111111')
-/** The first are in rules, the others begin with them. */
+/** The first IN_RULES names appear in rules; the rest have them as prefixes. */
 const NAMES = ['', 'a', 'ab', 'abc', 'b', 'ax', 'abx', 'abcx', 'bx', 'c']
 const IN_RULES = 5
-/** How many policies and roles there are that others link to. */
+/** The number of policies and roles that can be linked. */
 export const [POLICIES, ROLES] = [6, 3]
 
-/** Makes policies, roles and tokens by chance. */
+/** Returns a seeded generator of random policies, roles and tokens. */
 export function maker(seed: number) {
   const random = seededRandom(seed)
   const below = (n: number) => random.int(n)
@@ -77,7 +77,7 @@ export function maker(seed: number) {
   }
 }
 
-/** The rules of a token that are in force in a datacenter. */
+/** The token's rules that are in effect in a datacenter. */
 export function rulesOf(tx: ReadTx, token: ACLToken, datacenter = 'dc2') {
   const { policies } = expandToken(token, {
     policy: (ID) => tx.aclPolicies.get(ID) ?? builtinPolicyById(ID),
@@ -86,7 +86,7 @@ export function rulesOf(tx: ReadTx, token: ACLToken, datacenter = 'dc2') {
   return policiesInForce(policies, datacenter).map(({ Rules }) => parseRules(Rules))
 }
 
-/** What an authorizer allows, of all that the rules may speak of. */
+/** Lists everything that an authorizer allows, among the resources and names that the generated rules can mention. */
 export function allowed(allows: Authorizer): ReadonlySet<string> {
   const all = ['key', 'service', 'intention', 'node', 'operator', 'mesh'].flatMap((resource) =>
     ['read', 'write'].flatMap((access) =>

@@ -1,6 +1,6 @@
 /**
- * Joins the parts of federation/: the router that endpoints call through, WAN joins, the exchange with the primary (gateways,
- * replication) and diagnostics.
+ * Wires up WAN federation: the RPC router, WAN gossip joins, gateway exchange and replication with the primary, and
+ * diagnostics.
  */
 import { type Clock, formatHostPort, type Logger, type Metrics, type Random } from '#base'
 import type { CertificateExpiry, PrimaryAuthority } from '#ca'
@@ -29,7 +29,7 @@ import { WanJoin } from './wan/wan-join.ts'
 import type { WanLink } from './wan/wan-link.ts'
 import { WanRejoin } from './wan/wan-rejoin.ts'
 
-/** How often the other servers ask the leader how far replication has come. */
+/** How often followers poll the leader for the replication status. */
 const LEARN_INTERVAL_MS = 10_000
 
 export interface FederationOptions {
@@ -37,9 +37,9 @@ export interface FederationOptions {
   readonly primaryDatacenter: string
   readonly nodeName: string
   readonly domain: string
-  /** Whether this datacenter has access control. */
+  /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
-  /** Whether federation through mesh gateways is on; without it there are no other datacenters. */
+  /** Whether federation through mesh gateways is enabled; without it there are no other datacenters. */
   readonly enabled: boolean
 }
 
@@ -48,7 +48,7 @@ export interface FederationDependencies {
   readonly lan: GossipPool
   readonly wan: GossipPool | undefined
   readonly state: State
-  /** Sorted by their end, the earliest first. */
+  /** Sorted by expiry, earliest first. */
   readonly certificates: () => readonly CertificateExpiry[]
   readonly clock: Clock
   readonly random: Random
@@ -67,11 +67,11 @@ export class Federation {
   readonly #replicators: Replicators
   readonly #history: FederationHistory
   readonly #copyNow = copyNowOperation((type) => this.#replicators.copyNow(type))
-  /** Which primary a secondary copies. */
+  /** Tracks which primary cluster a secondary replicates from. */
   readonly identity: PrimaryIdentity
-  /** Answers servers of any datacenter how this server sees the federation. */
+  /** Returns this server's federation status to servers of any datacenter. */
   readonly statusOperation: StatusOperation
-  /** Takes the traffic reports of mesh gateways. */
+  /** Receives the traffic reports of mesh gateways. */
   readonly trafficOperation: TrafficOperation
   readonly #stops: (() => void)[] = []
   #endpoints: Endpoints | undefined
@@ -125,7 +125,7 @@ export class Federation {
     return this.#options.datacenter === this.#options.primaryDatacenter
   }
 
-  /** Operations that only federation has; to be registered with the endpoints. */
+  /** The federation RPC operations, to be registered with the endpoints. */
   get operations(): readonly AnyOperation[] {
     return [
       primaryGatewaysOperation(this.#dependencies.link.locator, () => {
@@ -140,14 +140,14 @@ export class Federation {
     ]
   }
 
-  /** Replaces the configured gateways of the primary; what waits to reach it tries again at once. */
+  /** Replaces the configured primary gateways, and immediately retries everything that is waiting for the primary. */
   usePrimaryGateways(gateways: readonly { readonly host: string; readonly port: number }[]): void {
     this.#dependencies.link.locator.setConfigured(gateways)
     this.#onGateways()
     this.#wake()
   }
 
-  /** A secondary first asks its leader how far replication has come. */
+  /** In a secondary, first fetches the replication status from the leader. */
   async #status(): Promise<FederationStatus> {
     const endpoints = this.#endpoints
     if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.learn(endpoints)
@@ -155,22 +155,28 @@ export class Federation {
     return { ...this.#diagnostics.status(), ...history }
   }
 
-  /** Refuses to ask a datacenter whose servers would not know the operation. @throws STATUS_OF_CONSUL */
+  /**
+   * Rejects a status request for a datacenter whose servers do not support it.
+   * @throws STATUS_OF_CONSUL
+   */
   requireStatusOf(datacenter: string): void {
     requireHanse(datacenter, this.router.servers(datacenter), 'STATUS_OF_CONSUL')
   }
 
-  /** Refuses to ask a datacenter whose servers do not tell which proxies follow them. @throws PROXIES_OF_CONSUL */
+  /**
+   * Rejects a request for the proxies of a datacenter whose servers cannot list them.
+   * @throws PROXIES_OF_CONSUL
+   */
   requireProxiesOf(datacenter: string): void {
     requireHanse(datacenter, this.router.servers(datacenter), 'PROXIES_OF_CONSUL')
   }
 
-  /** Says why a secondary is degraded; undefined while it is not. */
+  /** Returns why a secondary is degraded; undefined if it is not. */
   degraded(): string | undefined {
     return this.#diagnostics.degraded()
   }
 
-  /** Sets the endpoints for its own calls. They need its router, so they are created after it. */
+  /** Sets the endpoints for federation's own calls. They depend on the router, so they are created later. */
   connect(endpoints: Endpoints): void {
     this.#endpoints = endpoints
   }
@@ -180,12 +186,15 @@ export class Federation {
     return this.#endpoints
   }
 
-  /** Calls the primary's certificate authority. @param token - returns the current replication token */
+  /**
+   * Returns a client of the primary's CA.
+   * @param token - returns the current replication token
+   */
   authority(token: () => string): PrimaryAuthority {
     return primaryAuthority(() => this.#connected, this.#options.primaryDatacenter, token, this.identity)
   }
 
-  /** Starts the tasks that every server runs; lead() starts those of the leader. */
+  /** Starts the tasks that run on every server; lead() starts the leader tasks. */
   start(): void {
     const endpoints = this.#connected
     const { wan, link } = this.#dependencies
@@ -206,10 +215,11 @@ export class Federation {
   }
 
   /**
-   * Starts the leader's tasks: telling the primary of our gateways; in the primary, pushing its own; in a secondary, replication.
+   * Starts the leader tasks: federation state anti-entropy, plus gateway pushes in the primary or replication in a
+   * secondary.
    *
-   * @param signal - is aborted as soon as this server leads no more
-   * @returns what ends it
+   * @param signal - aborts as soon as this server loses leadership
+   * @returns a function that stops the tasks
    */
   lead(signal: AbortSignal): () => void {
     const { enabled } = this.#options
@@ -221,7 +231,7 @@ export class Federation {
       stopRest()
       stopTelling()
     }
-    // Other tasks may be slow to end, while the next leader replicates already.
+    // Stop immediately: other leader tasks may be slow to stop, while the next leader is already replicating.
     signal.addEventListener('abort', stop, { once: true })
     return stop
   }
@@ -302,19 +312,19 @@ export class Federation {
     this.#stops.push(() => wanJoin.stop())
   }
 
-  /** Waits briefly until what a call has written in the primary can be read in this datacenter. */
+  /** Waits briefly until a write made in the primary has been replicated to this datacenter. */
   async untilCopied(method: string): Promise<void> {
     const endpoints = this.#endpoints
     if (endpoints) await untilCopied(method, { ...this.#dependencies, endpoints, operation: this.#copyNow })
   }
 
-  /** GET /v1/acl/replication. `enabled`: whether there are ACLs to copy. */
+  /** Serves GET /v1/acl/replication. `enabled` is whether ACLs are enabled. */
   aclReplicationStatus(enabled: boolean): ACLReplicationStatus {
     if (!enabled || this.#primary) return ACLReplicationStatus.of()
     return this.#replicators.aclStatus
   }
 
-  /** Replicates everything again, with another token. */
+  /** Restarts replication from scratch after the token has changed. */
   retryReplication(): void {
     this.#replicators.again()
   }
@@ -324,12 +334,13 @@ export class Federation {
     const without = [this.#options.datacenter, this.#options.primaryDatacenter]
       .flatMap((datacenter) => this.router.servers(datacenter))
       .find((server) => !server.federationStates)
-    if (without) throw new Error(`server "${without.node}" of "${without.datacenter}" does not know federation states`)
+    if (without)
+      throw new Error(`server "${without.node}" in "${without.datacenter}" does not support federation states`)
   }
 
   /**
-   * Keeps the locator up to date with the store. Our own gateways come from the catalog: our federation state is out of date
-   * while the primary cannot be reached.
+   * Feeds store changes to the gateway locator. Local gateways come from the catalog, because the local federation
+   * state is stale while the primary is unreachable.
    */
   #followStates(): void {
     const { state, link } = this.#dependencies
@@ -360,13 +371,13 @@ export class Federation {
     this.#stops.push(() => rejoin.stop())
   }
 
-  /** Whether the state is of a datacenter with gateways that is neither ours nor the primary, which is joined anyway. */
+  /** Whether the state belongs to another secondary that has gateways. The primary is joined separately. */
   #isOther({ Datacenter, MeshGateways }: FederationState): boolean {
     const { datacenter, primaryDatacenter } = this.#options
     return Datacenter !== datacenter && Datacenter !== primaryDatacenter && (MeshGateways?.length ?? 0) > 0
   }
 
-  /** Tries datacenters again at once that did not answer through the old gateways. */
+  /** After a gateway change, immediately retries the datacenters that were unreachable. */
   #onGateways(): void {
     const { reachability } = this.#dependencies.link
     this.#rejoin?.wake()

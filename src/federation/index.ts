@@ -1,10 +1,10 @@
 /**
- * federation/: all that exists because there is more than one datacenter. Gateway choice, routing, joins, replication,
- * federation states, the federation secret, diagnostics.
+ * federation/: everything needed to run more than one datacenter: gateway selection, RPC routing, WAN joins,
+ * replication, federation states, the federation secret and diagnostics.
  */
 export { federationError } from './errors.ts'
 export { Federation } from './federation.ts'
-// The parts that decide, for simulations of whole federations.
+// The decision logic, exported for simulations of whole federations.
 export { compareFederationStates } from './gateways/federation-states.ts'
 export { GatewayLocator } from './gateways/gateway-locator.ts'
 export { Reachability } from './gateways/reachability.ts'

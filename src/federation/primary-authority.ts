@@ -1,19 +1,19 @@
 /**
- * What a secondary's certificate authority asks of the primary, through the gateways.
+ * Client with which a secondary's CA calls the primary's CA through the mesh gateways.
  */
 import type { PrimaryAuthority } from '#ca'
 import { CASignRequest, DCSpecificRequest } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import type { PrimaryIdentity } from './replication/primary-identity.ts'
 
-/** How long one question for the roots may wait for a change. */
+/** Wait time of the blocking query for the roots. */
 const ROOTS_WAIT_NS = 600 * 1e9
 
 /**
- * Asks the primary's certificate authority for roots and intermediates, as a secondary does.
+ * Returns a client that fetches roots from the primary's CA and has it sign intermediates.
  *
- * @param token - the replication token as it is now; empty without ACLs
- * @param identity - refuses the roots of another primary than the one that is copied
+ * @param token - returns the current replication token; empty without ACLs
+ * @param identity - rejects roots from a different primary than the one being replicated
  */
 export function primaryAuthority(
   endpoints: () => Endpoints,

@@ -1,5 +1,5 @@
 /**
- * What goes wrong between the controller, the Kubernetes API and the servers.
+ * Errors of the Kubernetes controller, sidecar injection and the `hanse k8s` commands.
  */
 import { errorTable } from '#base'
 
@@ -7,17 +7,18 @@ export const kubernetesError = errorTable({
   ANNOTATION_INVALID: {
     status: 422,
     message: ({ name, value, form }: { name: string; value: string; form: string }) =>
-      `Annotation "${name}" is "${value}", and must be ${form}`,
+      `Annotation "${name}" has the invalid value "${value}": expected ${form}`,
   },
   PLACE_MISSING: {
     status: 422,
-    message: ({ field, value }: { field: string; value: string }) => `${field} is "${value}": there is only "default"`,
-    hint: () => 'leave the field out, or give each tenant a datacenter of its own',
+    message: ({ field, value }: { field: string; value: string }) =>
+      `${field} is "${value}", but only "default" is supported`,
+    hint: () => 'remove the field, or use a separate datacenter for each tenant',
   },
   POD_NOT_HERE: {
     status: 404,
     message: ({ pod, node }: { pod: string; node: string }) =>
-      `On node "${node}" no pod "${pod}" runs whose connections its proxy takes`,
+      `Pod "${pod}" is not running on node "${node}", or does not use transparent proxy`,
   },
   KUBE_STATUS: {
     status: 500,
@@ -33,59 +34,61 @@ export const kubernetesError = errorTable({
       reason: string
     }) => `Kubernetes API: ${method} ${path}: ${statusCode} ${reason}`,
     hint: ({ statusCode }: { statusCode: number }) =>
-      statusCode === 403 ? 'the Role or ClusterRole of this component lacks the permission: upgrade the release' : '',
+      statusCode === 403 ? "this component's Role or ClusterRole lacks the permission: upgrade the release" : '',
   },
   KUBE_UNREACHABLE: {
     status: 500,
     message: ({ method, path, reason }: { method: string; path: string; reason: string }) =>
-      `Kubernetes API cannot be reached: ${method} ${path}: ${reason}`,
+      `Kubernetes API is unreachable: ${method} ${path}: ${reason}`,
   },
   KUBE_NOT_IN_CLUSTER: {
     status: 500,
-    message: ({ reason }: { reason: string }) => `Cannot talk to the Kubernetes API of this pod: ${reason}`,
-    hint: () => 'this command is started by the chart, in a pod with a ServiceAccount',
+    message: ({ reason }: { reason: string }) =>
+      `Failed to load the in-cluster Kubernetes API configuration: ${reason}`,
+    hint: () => 'this command is meant to be run by the Helm chart, in a pod with a ServiceAccount',
   },
   SECRET_MISSING: {
     status: 500,
     message: ({ secret, key }: { secret: string; key: string }) =>
-      key === '' ? `There is no Secret "${secret}"` : `Secret "${secret}" has no key "${key}"`,
-    hint: ({ secret }: { secret: string }) => `the values name it: apply "${secret}" in the namespace of the release`,
+      key === '' ? `Secret "${secret}" not found` : `Secret "${secret}" has no key "${key}"`,
+    hint: ({ secret }: { secret: string }) =>
+      `the Helm values refer to it: create "${secret}" in the release's namespace`,
   },
   CA_KEY_LOST: {
     status: 500,
     message: ({ secret, certSecret }: { secret: string; certSecret: string }) =>
-      `The key of the certificate authority is gone: there is a Secret "${certSecret}" and no "${secret}"`,
+      `The CA private key is missing: Secret "${certSecret}" exists, but "${secret}" does not`,
     hint: ({ secret, certSecret }: { secret: string; certSecret: string }) =>
-      `restore "${secret}" from a backup; or delete "${certSecret}" as well, which makes a new authority that no other datacenter trusts`,
+      `restore "${secret}" from a backup; or delete "${certSecret}" too, which generates a new CA that no other datacenter trusts`,
   },
   BOOTSTRAP_TOKEN_LOST: {
     status: 500,
     message: ({ secret }: { secret: string }) =>
-      `Access control has a first token already, and it is not the one in Secret "${secret}"`,
+      `ACLs are already bootstrapped with a different token than the one in Secret "${secret}"`,
     hint: ({ secret }: { secret: string }) =>
       `write a token with the policy "global-management" to key "token" of "${secret}"`,
   },
   GOSSIP_KEY_DIFFERS: {
     status: 500,
     message: ({ secret, key }: { secret: string; key: string; isReceived: boolean }) =>
-      `The servers encrypt gossip with another key than "${key}" in Secret "${secret}": a new server would not join`,
+      `Key "${key}" in Secret "${secret}" differs from the gossip key that the servers use: a new server could not join`,
     hint: ({ secret, key, isReceived }: { secret: string; key: string; isReceived: boolean }) =>
       isReceived
-        ? 'apply the federation secret of the primary again; if that is the same, let the servers take its key: "hanse keyring -install", then "-use"'
-        : `write the key that "hanse keyring -list" shows to "${key}" of "${secret}"; to have another one, change it with "hanse keyring" first`,
+        ? 'apply the federation secret from the primary again; if it is unchanged, switch the servers to its key: "hanse keyring -install", then "-use"'
+        : `write the key that "hanse keyring -list" shows to "${key}" of "${secret}"; to use a different key, rotate it with "hanse keyring" first`,
   },
   GOSSIP_KEY_UNKNOWN: {
     status: 500,
     message: ({ secret }: { secret: string }) =>
-      `Secret "${secret}" is gone, and the servers, which use the key that was in it, cannot be asked for it yet`,
-    hint: () => 'see what else is wrong, above all with access control: the Secret comes back by itself after that',
+      `Secret "${secret}" is missing, and the gossip key cannot be recovered from the servers yet`,
+    hint: () => 'fix the other problems first, especially with ACLs; the Secret is then restored automatically',
   },
   REPLICATION_TOKEN_UNKNOWN: {
     status: 500,
     message: ({ secret, key }: { secret: string; key: string }) =>
-      `The servers do not know the token "${key}" in Secret "${secret}"`,
+      `The servers do not recognize the token "${key}" in Secret "${secret}"`,
     hint: () =>
-      'apply the federation secret of the primary again; a new secondary knows the token once it has reached the primary',
+      "apply the primary's federation secret again; a new secondary accepts the token once it has reached the primary",
   },
   CLUSTERS_UNFIT: {
     status: 400,
@@ -93,43 +96,43 @@ export const kubernetesError = errorTable({
   },
   SERVERS_NOT_READY: {
     status: 500,
-    message: ({ reason }: { reason: string }) => `The servers do not answer yet: ${reason}`,
+    message: ({ reason }: { reason: string }) => `The servers are not ready: ${reason}`,
   },
   LOGINS_UNCHECKED: {
     status: 500,
     message: ({ primary, secondary, reason }: { primary: string; secondary: string; method: string; reason: string }) =>
-      `Components of datacenter "${secondary}" cannot log in: servers of primary "${primary}" do not learn from its Kubernetes API who they are: ${reason}`,
+      `Components in datacenter "${secondary}" cannot log in: the servers of primary "${primary}" failed to verify a token with its Kubernetes API: ${reason}`,
     hint: ({ secondary, method }: { secondary: string; method: string }) =>
-      `set global.federation.k8sAuthMethodHost in "${secondary}" to the URL of its own Kubernetes API as pods of the primary reach it; if "${secondary}" is gone for good, delete auth method "${method}"`,
+      `set global.federation.k8sAuthMethodHost in "${secondary}" to a URL of its Kubernetes API that the primary's pods can reach; if "${secondary}" has been decommissioned, delete auth method "${method}"`,
   },
   FEDERATION_SECRET_WRONG: {
     status: 500,
     message: ({ secret, problems }: { secret: string; problems: string; remedy: string }) =>
-      `Secret "${secret}" does not fit this datacenter: ${problems}`,
+      `Secret "${secret}" does not match this datacenter: ${problems}`,
     hint: ({ remedy }: { remedy: string }) => remedy,
   },
   GATEWAY_NAME_TAKEN: {
     status: 409,
     message: ({ name }: { name: string }) =>
-      `Gateway "${name}" is not registered: the catalog has a service of this name that is something else`,
-    hint: () => 'give the gateway another name',
+      `Cannot register gateway "${name}": the catalog already has a different kind of service with this name`,
+    hint: () => 'rename the gateway',
   },
   GATEWAY_NO_ADDRESS: {
     status: 500,
     message: ({ service, reason }: { service: string; reason: string }) =>
-      `The mesh gateway has no address for other datacenters: Service "${service}": ${reason}`,
-    hint: () => 'meshGateway.wanAddress and meshGateway.service say where it comes from',
+      `The mesh gateway has no WAN address: Service "${service}": ${reason}`,
+    hint: () => 'the address is configured by meshGateway.wanAddress and meshGateway.service',
   },
   ENTRY_TAKEN: {
     status: 409,
     message: ({ entry }: { entry: string }) =>
-      `Config entry "${entry}" is there already, and was not made of an object of this cluster`,
-    hint: () => 'give the Gateway another name, or delete the entry: "hanse config delete"',
+      `Config entry "${entry}" already exists and is not managed by this cluster`,
+    hint: () => 'rename the Gateway, or delete the entry with "hanse config delete"',
   },
   TOOL_MISSING: {
     status: 500,
     message: ({ program }: { program: string }) => `"${program}" is not in PATH`,
-    hint: ({ program }: { program: string }) => `install ${program}; it is what talks to your clusters`,
+    hint: ({ program }: { program: string }) => `install ${program}; this command uses it to access your clusters`,
   },
   TOOL_FAILED: {
     status: 500,
@@ -139,27 +142,29 @@ export const kubernetesError = errorTable({
   CHART_UNKNOWN: {
     status: 500,
     message: ({ release, chart }: { release: string; chart: string }) =>
-      `Release "${release}" has no settings of a controller: chart "${chart}" is not one of Hanse`,
-    hint: () => 'name the right one with -chart',
+      `Release "${release}" has no controller settings: chart "${chart}" is not a Hanse chart`,
+    hint: () => 'specify the Hanse chart with -chart',
   },
   STEP_TIMEOUT: {
     status: 500,
     message: ({ what, seconds, reason }: { what: string; seconds: number; reason: string }) =>
-      `Waited ${seconds} s for ${what}: ${reason}`,
-    hint: () => '"hanse k8s status" says what is wrong; run the same command again to go on from here',
+      `Timed out after ${seconds} s waiting for ${what}: ${reason}`,
+    hint: () => 'run "hanse k8s status" to find the cause, then run the same command again to resume',
   },
   RELEASE_UNKNOWN: {
     status: 404,
     message: ({ namespace }: { namespace: string; names: readonly string[] }) =>
-      `Namespace "${namespace}" does not have exactly one release of the chart`,
+      `Expected exactly one Hanse release in namespace "${namespace}"`,
     hint: ({ names }: { namespace: string; names: readonly string[] }) =>
-      names.length === 0 ? 'name its namespace with -namespace' : `name one with -release: ${names.join(', ')}`,
+      names.length === 0
+        ? "specify the release's namespace with -namespace"
+        : `select one with -release: ${names.join(', ')}`,
   },
   POD_REFUSED: {
     status: 500,
     message: ({ id, reason }: { id: string; reason: string }) =>
-      `The servers refuse instance "${id}" of a pod: ${reason}`,
-    hint: () => 'mend the annotations of the pod that the reason names',
+      `The servers rejected the registration of pod instance "${id}": ${reason}`,
+    hint: () => 'fix the pod annotation that the error refers to',
   },
   POD_NAMESPACE_DENIED: {
     status: 403,
@@ -171,7 +176,7 @@ export const kubernetesError = errorTable({
     status: 403,
     message: ({ reason }: { reason: string }) => `The pod is not registered: ${reason}`,
     hint: () =>
-      'change the name of its service, or with ACLs run it as a ServiceAccount of that name which connectInject.aclBindingRuleSelector selects',
+      'rename its service or, with ACLs, run it with a ServiceAccount of the same name that matches connectInject.aclBindingRuleSelector',
   },
   ACL_NAME_TAKEN: {
     status: 409,
@@ -182,25 +187,25 @@ export const kubernetesError = errorTable({
   SECRET_NOT_OWNED: {
     status: 409,
     message: ({ secret }: { secret: string }) => `Cannot update Secret "${secret}": the controller did not create it`,
-    hint: () => 'delete the Secret, or hand it over with the label managed-by=consul-k8s',
+    hint: () => 'delete the Secret, or let the controller adopt it by adding the label managed-by=consul-k8s',
   },
   POD_UNKNOWN: {
     status: 404,
-    message: ({ pod }: { pod: string }) => `Pod "${pod}" is not there, or not in the mesh`,
-    hint: () => '"hanse k8s check" names pods that ask to be in the mesh and are not',
+    message: ({ pod }: { pod: string }) => `Pod "${pod}" does not exist or is not in the mesh`,
+    hint: () => '"hanse k8s check" lists pods that request sidecar injection but have no sidecar',
   },
   DNS_TAKEN: {
     status: 409,
     message: ({ domain }: { domain: string }) =>
-      `The cluster's DNS has a block for "${domain}" already, which somebody else has written`,
+      `Cluster DNS already has a block for "${domain}" that Hanse did not write`,
     hint: () =>
-      'remove it from ConfigMap "coredns", "coredns-custom" or "kube-dns" in namespace "kube-system", or let it forward to the datacenter itself',
+      'remove the block from ConfigMap "coredns", "coredns-custom" or "kube-dns" in namespace "kube-system", or edit it to forward to the datacenter',
   },
   DNS_UNSAFE: {
     status: 409,
     message: ({ domain, reason }: { domain: string; address: string; reason: string }) =>
       `Cannot add "${domain}" to the cluster's DNS safely: ${reason}`,
-    hint: ({ address }: { address: string }) => `correct that, or forward the domain to ${address} by hand`,
+    hint: ({ address }: { address: string }) => `fix this, or forward the domain to ${address} manually`,
   },
   DNS_NODE_LOCAL: {
     status: 409,
@@ -216,13 +221,13 @@ export const kubernetesError = errorTable({
   },
   DNS_UNKNOWN: {
     status: 500,
-    message: () => 'The cluster has neither CoreDNS nor kube-dns: its DNS cannot be configured from here',
+    message: () => 'Cannot configure cluster DNS: found neither CoreDNS nor kube-dns',
     hint: ({ domain, address }: { domain: string; address: string }) =>
-      `let it forward questions for "${domain}" to ${address}`,
+      `configure your DNS server to forward queries for "${domain}" to ${address}`,
   },
   DNS_OFF: {
     status: 404,
-    message: ({ service }: { service: string }) => `There is no Service "${service}" with an address`,
+    message: ({ service }: { service: string }) => `Service "${service}" does not exist or has no cluster IP`,
     hint: () => 'install the chart with dns.enabled',
   },
 })

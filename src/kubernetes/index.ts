@@ -1,6 +1,6 @@
 /**
- * kubernetes/: a datacenter in a Kubernetes cluster. The controller makes keys, certificates, access control, config entries
- * and the federation secret, and keeps them so; it talks to the servers through their HTTP API only.
+ * kubernetes/: runs a datacenter in a Kubernetes cluster. The controller reconciles keys, certificates, ACLs, config
+ * entries and the federation secret, and talks to the servers only through their HTTP API.
  */
 
 export { inClusterApi, SERVICE_ACCOUNT_FOLDER } from './api/in-cluster.ts'

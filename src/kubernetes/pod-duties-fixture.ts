@@ -1,6 +1,5 @@
 /**
- * For benchmarks: the part of the controller that answers about new pods and keeps those of a cluster in the catalog, without a cluster
- * that it is installed in.
+ * Benchmark fixture: runs the controller's pod admission and catalog registration without installing it in a cluster.
  */
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
@@ -18,7 +17,7 @@ export interface PodDutiesOptions {
   readonly webhookPort: number
 }
 
-/** Does it until the process ends. */
+/** Runs until the process exits. */
 export async function startPodDuties({ kube, server, webhookPort }: PodDutiesOptions): Promise<void> {
   const api = new KubeApi({ ...kube, token: () => 'controller' })
   const client = new HttpClient({ address: server })

@@ -1,8 +1,8 @@
 /**
- * Connections to servers of other datacenters: TLS end to end, through the first mesh gateway that leads there.
+ * Dials servers in other datacenters with end-to-end mTLS, through the first mesh gateway that works.
  *
- * The gateway reads only the name in the ClientHello. Certificate and name are checked against the server behind it, so
- * a wrong or hostile gateway can refuse but not listen.
+ * The gateway only reads the SNI in the ClientHello. The certificate and name are verified against the server behind
+ * it, so a wrong or hostile gateway can refuse the connection but not read it.
  *
  * Source: docs/protocol/federation.md §4, docs/protocol/rpc.md §2.
  */
@@ -12,16 +12,16 @@ import { dialTls, isOwnLimit, netError, type TlsIdentity } from '#net'
 import type { GatewayLocator } from './gateway-locator.ts'
 import { isSilent, type Reachability } from './reachability.ts'
 
-/** Gateways that one dial tries before it gives up. */
+/** Maximum number of gateways that one dial tries. */
 export const MAX_GATEWAYS_TRIED = 4
-/** How long one gateway may take for TCP and TLS. */
+/** Timeout per gateway for the TCP and TLS handshakes. */
 export const DIAL_TIMEOUT_MS = 5_000
-/** The protocol of the connection that tests a gateway which has failed. */
+/** ALPN protocol of the connection that probes a failed gateway. */
 const PING_ALPN = 'consul/rpc-multi'
 
 export interface RemoteServer {
   readonly datacenter: string
-  /** The server's node name, or "*" for any server of that datacenter, as for the first contact. */
+  /** The server's node name, or "*" for any server in the datacenter, as on first contact. */
   readonly node: string
 }
 
@@ -40,13 +40,13 @@ interface ConnectOptions {
   readonly halfOpen?: boolean
 }
 
-/** What the router knows of other datacenters. */
+/** The router's view of other datacenters. */
 export interface Elsewhere {
-  /** Whether no other server of its datacenter is alive: then its silence is the datacenter's. */
+  /** Whether this is the only live server in its datacenter, so that its failure is the datacenter's failure. */
   isOnly(server: RemoteServer): boolean
   /**
-   * Whether RPC calls have an open connection to a datacenter. They then decide whether it is reachable, and a failed dial (of
-   * gossip) does not.
+   * Whether an RPC connection to the datacenter is open. If so, RPC calls determine reachability, and a failed gossip
+   * dial does not.
    */
   isConnected(datacenter: string): boolean
 }
@@ -72,9 +72,9 @@ export class RemoteDialer {
   }
 
   /**
-   * @param alpn - the protocol inside, e.g. "consul/rpc-multi"
-   * @param halfOpen - whether each side may end its own half first
-   * @throws REMOTE_DC_UNREACHABLE naming the gateways that were tried and what the last one said; DIAL_EXHAUSTED
+   * @param alpn - the application protocol, e.g. "consul/rpc-multi"
+   * @param halfOpen - whether the connection supports half-close
+   * @throws REMOTE_DC_UNREACHABLE with the gateways tried and the last error; DIAL_EXHAUSTED
    */
   async dial(server: RemoteServer, alpn: string, signal?: AbortSignal, halfOpen = false): Promise<Duplex> {
     const { locator, reachability, random, identity } = this.#dependencies
@@ -92,9 +92,9 @@ export class RemoteDialer {
         reachability.gatewayAnswered(server.datacenter, address)
         return stream
       } catch (error) {
-        // Aborted, or a limit of our own: neither the gateway nor the datacenter has failed.
+        // An abort or a local limit is not a failure of the gateway or the datacenter.
         if (signal?.aborted || isOwnLimit(error)) throw error
-        // If one server of several is down, the gateway that leads to it may still work.
+        // If only one of several servers is down, the gateway itself may be healthy.
         if (isSilent(error) || this.#elsewhere.isOnly(server))
           reachability.gatewayRefused(server.datacenter, address, error)
         last = error
@@ -108,8 +108,8 @@ export class RemoteDialer {
   }
 
   /**
-   * Tries failed gateways to a datacenter again, so that one that has recovered is used and shown as healthy even while calls get
-   * through another.
+   * Probes the failed gateways of a datacenter, so that a recovered one is used and reported as healthy even while
+   * calls succeed through another.
    */
   async retryFailed(datacenter: string, signal: AbortSignal): Promise<void> {
     const { locator, reachability, random, identity } = this.#dependencies

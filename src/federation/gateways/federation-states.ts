@@ -1,8 +1,9 @@
 /**
- * Federation states: each datacenter tells the primary which mesh gateways it has and which services are called in its mesh, and
- * copies what all others told it.
+ * Federation states: each datacenter publishes its mesh gateways and mesh services to the primary, and replicates the
+ * states of all the others.
  *
- * Telling is anti-entropy: whenever our catalog and our stored state differ, the state is written in the primary. Copying is a replicated type of the secondaries.
+ * Publishing is anti-entropy: whenever the local catalog differs from the stored state, the state is written to the
+ * primary. Secondaries replicate the states like any other replicated type.
  *
  * Source: docs/protocol/federation.md §5, docs/protocol/rpc.md §11.
  */
@@ -24,19 +25,22 @@ import { LastingFailure } from '../replication/lasting-failure.ts'
 import { changes, writeCopies } from '../replication/replicated-writes.ts'
 import { type Difference, type ReplicatedType, textIn } from '../replication/replication.ts'
 
-/** Other datacenters reach us by this, so a primary that recovers is told within seconds. */
+/** Short, because other datacenters need this state to reach us: a recovered primary is updated within seconds. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
-/** Changes that come in a burst (a gateway and its check registering) are told together. */
+/** Debounce: a burst of changes, such as a gateway and its check registering, is published once. */
 const SETTLE_MS = 25
-/** A primary may lose what it was told before our copy has followed, as when it is restored. */
+/**
+ * Republish after this long if the write has not been replicated back: the primary may have lost it, for example in a
+ * restore.
+ */
 export const TELL_AGAIN_MS = 60_000
-/** Datacenters whose states one transaction writes. */
+/** Federation states written per transaction. */
 const STATES_PER_COMMIT = 64
 
-/** Services of one datacenter that others hear of. */
+/** Maximum number of services published per datacenter. */
 const MAX_SERVICES = 10_000
 
-/** The mesh gateways of this datacenter's catalog, in a stable order. */
+/** The mesh gateways in this datacenter's catalog, in a stable order. */
 export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
   return tx.services
     .ofKind('mesh-gateway')
@@ -48,7 +52,7 @@ export function catalogGateways(tx: ReadTx): readonly CheckServiceNode[] {
     .sort((a, b) => (`${a.Node.Node}/${a.Service.ID}` < `${b.Node.Node}/${b.Service.ID}` ? -1 : 1))
 }
 
-/** The services that others may call here, in a stable order. */
+/** The services that other datacenters can call, in a stable order. */
 function catalogServices(tx: ReadTx): readonly string[] {
   return [...new Set(servicesInMesh(tx))].sort().slice(0, MAX_SERVICES)
 }
@@ -62,22 +66,25 @@ function essence(gateways: readonly CheckServiceNode[] | null): string {
 
 export interface AntiEntropyDependencies {
   readonly state: State
-  /** The servers of our datacenter that are alive. */
+  /** The live servers of this datacenter. */
   readonly servers: () => readonly SpeakingServer[]
-  /** Writes in the primary, wherever that is. */
+  /** Writes the state to the primary. */
   readonly apply: (request: Pick<FederationStateRequest, 'Op' | 'State'>) => Promise<void>
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
 }
 
-/** Keeps our record in the primary equal to our catalog. */
+/** Syncs this datacenter's federation state in the primary with the local catalog. */
 export class FederationStateAntiEntropy {
   readonly #datacenter: string
   readonly #dependencies: AntiEntropyDependencies
   readonly #stop = new AbortController()
   readonly #pause: Pause
-  /** The services that the primary was told last, since one of Consul does not keep them; and the index of our copy before. */
+  /**
+   * The services last published, since a Consul primary does not store them, and the index of the local replica before
+   * that write.
+   */
   #told: { readonly services: string; readonly before: number | undefined } | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
@@ -94,7 +101,7 @@ export class FederationStateAntiEntropy {
     this.#stop.abort(new Error('anti-entropy was stopped'))
   }
 
-  /** Ends a wait after a failure: the primary has just become reachable. */
+  /** Cuts the retry backoff short, because the primary has just become reachable. */
   wake(): void {
     this.#pause.end()
   }
@@ -137,19 +144,19 @@ export class FederationStateAntiEntropy {
         this.#told = { services, before: copied }
         backoff.reset()
         failure.succeeded()
-        log.debug('told the primary of our mesh gateways', { gateways: value.ours.length })
-        // Our copy follows by replication; until it does, or the catalog changes again, there is nothing to tell.
+        log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
+        // Nothing to publish until the write is replicated back or the catalog changes again.
         await this.#untilFired(watch, signal, TELL_AGAIN_MS)
         await sleep(clock, SETTLE_MS, signal)
       } catch (error) {
         if (signal.aborted) return
-        log[failure.failed()]('the primary could not be told of our mesh gateways', { error: messageOf(error) })
+        log[failure.failed()]('failed to publish the mesh gateways to the primary', { error: messageOf(error) })
         await this.#pause.wait(backoff.nextMs(), signal)
       }
     }
   }
 
-  /** @throws the reason of the signal */
+  /** @throws the signal's reason */
   async #untilFired(watch: Watch, signal: AbortSignal, atMostMs?: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     const cancel = watch.onFire(resolve)
@@ -163,10 +170,7 @@ export class FederationStateAntiEntropy {
   }
 }
 
-/**
- * Compares states by datacenter. Those that differ from what we copied are written, and those that the primary lacks
- * deleted.
- */
+/** Diffs states by datacenter: changed states are upserted, and states that the primary lacks are deleted. */
 export function compareFederationStates(
   local: readonly FederationState[],
   remote: readonly FederationState[],
@@ -179,7 +183,7 @@ export function compareFederationStates(
   }
 }
 
-/** The replicated type of the secondaries. `list` is the primary's FederationState.List. */
+/** The ReplicatedType for federation states. `list` calls the primary's FederationState.List. */
 export function replicatedFederationStates(
   state: State,
   list: ReplicatedType<FederationState>['list'],

@@ -1,12 +1,12 @@
 /**
- * Which mesh gateways to dial for a datacenter, in the order to try.
+ * Selects the mesh gateways to dial for a datacenter, in order of preference.
  *
- * Connections normally leave through a gateway of our own, which knows those of the other side. A secondary that has lost its
- * primary, or knows no gateway of its own yet, dials the primary's: from the replicated federation state, pushed by the primary,
- * or configured.
+ * Connections normally leave through a local gateway, which knows the remote gateways. A secondary that has lost its
+ * primary, or has no local gateway yet, dials the primary's gateways directly. Their addresses come from the replicated
+ * federation state, a push from the primary, or the configuration.
  *
- * Source: docs/protocol/federation.md §3. Beyond it, candidates are a list, so that a dead gateway costs one refused connection
- * and not a failed call; and the primary may push its gateways (primary-gateways.ts).
+ * Source: docs/protocol/federation.md §3. Two extensions: the result is a list, so that a dead gateway costs one
+ * refused connection instead of a failed call; and the primary can push its gateways (primary-gateways.ts).
  */
 import { formatHostPort, type Random, shuffled } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'
@@ -21,14 +21,14 @@ export interface Gateway {
 export interface LocatorOptions {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  /** `primary_gateways` of the configuration, "host:port" parsed. */
+  /** The parsed `primary_gateways` setting. */
   readonly configured: readonly { readonly host: string; readonly port: number }[]
 }
 
-/** Most pushed gateways that are kept; further ones are ignored. */
+/** Maximum number of pushed gateways; the rest are ignored. */
 export const MAX_PUSHED = 64
 
-/** Replication failures in a row after which the leader dials the primary's gateways itself. */
+/** Consecutive replication failures after which the leader dials the primary's gateways directly. */
 export const FAILURES_BEFORE_DIRECT = 3
 
 function taggedAddress(entry: CheckServiceNode, tag: 'lan' | 'wan'): { host: string; port: number } | undefined {
@@ -40,13 +40,13 @@ function taggedAddress(entry: CheckServiceNode, tag: 'lan' | 'wan'): { host: str
   return host === '' ? undefined : { host, port: service.Port }
 }
 
-/** Gateways that may carry federation: marked for it, and without a critical check. */
+/** Whether a gateway is marked for WAN federation and has no critical check. */
 function usable(entry: CheckServiceNode): boolean {
   const marked = entry.Service?.Meta?.['consul-wan-federation'] === '1'
   return marked && !(entry.Checks ?? []).some((check) => check.Status === 'critical')
 }
 
-/** Addresses of the usable ones among `gateways`: `lan` as their own datacenter reaches them, `wan` as others do. */
+/** The addresses of the usable gateways: `lan` from within their datacenter, `wan` from outside. */
 export function gatewayAddresses(
   gateways: readonly CheckServiceNode[] | null | undefined,
   tag: 'lan' | 'wan',
@@ -58,7 +58,7 @@ export function gatewayAddresses(
   })
 }
 
-/** Keeps the first of each address. */
+/** Deduplicates by address, preferring the first occurrence. */
 function distinct(gateways: readonly Gateway[]): readonly Gateway[] {
   const seen = new Set<string>()
   return gateways.filter(({ host, port }) => {
@@ -69,14 +69,14 @@ function distinct(gateways: readonly Gateway[]): readonly Gateway[] {
   })
 }
 
-/** Knows the mesh gateways of all datacenters, and which of them to try for a server. */
+/** Tracks the mesh gateways of all datacenters, and picks the ones to dial. */
 export class GatewayLocator {
   readonly #options: LocatorOptions
   #states: ReadonlyMap<string, FederationState> = new Map()
   #own: readonly CheckServiceNode[] = []
   #pushed: readonly Gateway[] = []
   #configured: LocatorOptions['configured']
-  /** Failures of replication since it last worked, or since the start. */
+  /** Consecutive replication failures. */
   #failures = 0
 
   constructor(options: LocatorOptions) {
@@ -84,7 +84,7 @@ export class GatewayLocator {
     this.#configured = options.configured
   }
 
-  /** For a configuration that was reloaded. */
+  /** Applies a configuration reload. */
   setConfigured(gateways: LocatorOptions['configured']): void {
     this.#configured = gateways
   }
@@ -93,12 +93,12 @@ export class GatewayLocator {
     this.#states = new Map(states.map((state) => [state.Datacenter, state]))
   }
 
-  /** The mesh gateways in this datacenter's catalog. */
+  /** Sets the mesh gateways from this datacenter's catalog. */
   setOwn(gateways: readonly CheckServiceNode[]): void {
     this.#own = gateways
   }
 
-  /** Gateways that the primary told us of directly. */
+  /** Sets the gateways that the primary pushed. */
   setPushed(gateways: readonly CheckServiceNode[]): void {
     this.#pushed = distinct(gatewayAddresses(gateways, 'wan', 'pushed')).slice(0, MAX_PUSHED)
   }
@@ -115,12 +115,12 @@ export class GatewayLocator {
     return this.#failures < FAILURES_BEFORE_DIRECT
   }
 
-  /** Our own gateways, as this datacenter reaches them. */
+  /** The LAN addresses of the local gateways. */
   local(): readonly Gateway[] {
     return gatewayAddresses(this.#own, 'lan', 'local')
   }
 
-  /** The gateways of another datacenter, as the outside reaches them, in no order. */
+  /** The WAN addresses of another datacenter's gateways, unordered. */
   of(datacenter: string): readonly Gateway[] {
     const known = gatewayAddresses(this.#states.get(datacenter)?.MeshGateways, 'wan', 'federation-state')
     if (datacenter !== this.#options.primaryDatacenter) return known
@@ -129,9 +129,9 @@ export class GatewayLocator {
   }
 
   /**
-   * Where to dial for a server of `datacenter`, in the order to try; empty when no gateway is known.
+   * The gateways to dial for a server in `datacenter`, in order of preference; empty if none is known.
    *
-   * @param outcomeOf - what became of the last dial there through the gateway at an address
+   * @param outcomeOf - the result of the last dial to that datacenter through a gateway address
    */
   candidates(
     datacenter: string,

@@ -1,23 +1,23 @@
 /**
- * The order in which gateways to a datacenter are tried, by how the last dial through each went.
+ * Orders a datacenter's gateways by the result of the last dial through each.
  *
- * Most addresses are hearsay: pushed by the primary, replicated, or from an old configuration. So a gateway that works always
- * comes first, untried ones alternate between their sources, and failed ones go to the back: a dial tries only a few, yet every
- * address gets its turn.
+ * Most addresses are unverified: pushed by the primary, replicated, or from an old configuration. So working gateways
+ * come first, untried ones are interleaved by source, and failed ones come last. A dial tries only a few, but every
+ * address is tried eventually.
  */
 import { formatHostPort } from '#base'
 
-/** What became of the last dial to a datacenter through one gateway. */
+/** The result of the last dial to a datacenter through one gateway. */
 export interface RouteOutcome {
   readonly answered: boolean
-  /** When the dial ended, by the monotonic clock. */
+  /** When the dial finished, on the monotonic clock. */
   readonly atMs: number
 }
 
 interface Candidate {
   readonly host: string
   readonly port: number
-  /** Who told us of it. */
+  /** Where the address came from. */
   readonly source: string
 }
 
@@ -32,9 +32,7 @@ function inTurns<G extends Candidate>(gateways: readonly G[]): readonly G[] {
   return placed.sort((a, b) => a.turn - b.turn).map(({ gateway }) => gateway)
 }
 
-/**
- * Sorts gateways: first those that led there, then those never tried, then those that refused, the longest ago first.
- */
+/** Sorts gateways: working ones first, then untried ones, then failed ones with the oldest failure first. */
 export function byOutcome<G extends Candidate>(
   gateways: readonly G[],
   outcomeOf: (address: string) => RouteOutcome | undefined,

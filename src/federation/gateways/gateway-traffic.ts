@@ -1,25 +1,25 @@
 /**
- * Traffic to other datacenters as this datacenter's mesh gateways report it: summed by datacenter, with rates.
+ * Aggregates the cross-datacenter traffic reported by this datacenter's mesh gateways into rates per datacenter.
  *
- * The leader keeps it in memory; every server passes reports on to it. A report needs the right to register the gateway, or to
- * fire the event `mesh-gateway-traffic`, for gateways whose token may register nothing.
+ * The leader holds the data in memory, and other servers forward reports to it. A report requires permission to
+ * register the gateway or, for gateways whose token cannot register services, to fire the event `mesh-gateway-traffic`.
  */
 import type { Clock, Metrics } from '#base'
 import { Empty, GatewayTrafficRequest, NodeService } from '#codec'
 import { type CallOperation, requireRightsToRegister } from '#endpoints'
 import type { TrafficStatus } from '../status/status.ts'
 
-/** After three missed reports: the gateway is gone, or tells another server. */
+/** A report expires after three missed intervals: the gateway has stopped, or reports to another server. */
 export const SILENT_MS = 15_000
-/** Gateways that are remembered; the one that has been silent for longest goes first. */
+/** Maximum number of gateways tracked; the least recently reporting one is evicted. */
 const MAX_GATEWAYS = 1_024
 
-/** A token that may fire this event may report. */
+/** A token that may fire this event may report traffic. */
 const TRAFFIC_EVENT = 'mesh-gateway-traffic'
 
 const NOTHING = { Connections: 0, BytesSent: 0, BytesReceived: 0 }
 
-/** Characters of a gateway's service and address together; longer ones are cut. */
+/** Maximum combined length of a gateway's service and address; longer keys are truncated. */
 const MAX_NAME = 400
 
 interface Report {
@@ -40,14 +40,14 @@ export class GatewayTraffic {
   /** The last report of each gateway, the newest last. */
   readonly #reports = new Map<string, Report>()
 
-  /** Datacenters with a gauge, which falls to 0 when they are silent. */
+  /** Datacenters that have a gauge, which must be reset to 0 when their reports stop. */
   readonly #told = new Set<string>()
 
   constructor(dependencies: TrafficDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** By datacenter; without those not reported on for SILENT_MS. */
+  /** Traffic by datacenter, excluding reports older than SILENT_MS. */
   get status(): Readonly<Record<string, TrafficStatus>> {
     const sums = new Map<string, TrafficStatus>()
     const sinceMs = this.#dependencies.clock.nowMs() - SILENT_MS
@@ -58,7 +58,7 @@ export class GatewayTraffic {
     return Object.fromEntries(sums)
   }
 
-  /** Takes totals since the gateway's start; one that has fallen means a restart. */
+  /** Records a report of totals since the gateway started. A decrease means that it has restarted. */
   report({ Service, Address, Passed }: GatewayTrafficRequest): void {
     const { clock, metrics, datacenters } = this.#dependencies
     const gateway = `${Service} ${Address}`.slice(0, MAX_NAME)
@@ -79,7 +79,7 @@ export class GatewayTraffic {
         SentPerSecond: perSecond(sent),
         ReceivedPerSecond: perSecond(received),
       })
-      // The previous leader may have counted what is in the first report.
+      // The previous leader may already have counted the totals in the first report.
       if (before === undefined) continue
       metrics.count('hanse.federation.bytes_sent', sent, { datacenter })
       metrics.count('hanse.federation.bytes_received', received, { datacenter })

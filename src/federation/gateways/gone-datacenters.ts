@@ -1,30 +1,34 @@
 /**
- * Deletes the federation states of datacenters that are gone, in the primary.
+ * In the primary, deletes the federation states of decommissioned datacenters.
  *
- * A datacenter is gone when it has left the WAN pool, or when gossip has dropped it after a long silence. One that was not seen
- * since this server began to lead is kept for FORGET_MS: its stored gateways are the only way to find it.
+ * A datacenter is gone once it has left the WAN pool, or gossip has reaped it after a long failure. A datacenter that
+ * has not been seen since this server became leader is retained for FORGET_MS, because its stored gateways are the only
+ * way to find it.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { FederationState } from '#codec'
 import type { State } from '#state'
 
-/** How often the WAN pool is looked at. */
+/** How often the WAN pool is polled. */
 export const LOOK_MS = 60_000
-/** Looks from one deletion to the next. */
+/** Number of polls between cleanup rounds. */
 const LOOKS_PER_ROUND = 60
-/** A datacenter that was not seen for this long is gone, too: gossip drops failed members after the same time. */
+/** A datacenter that has not been seen for this long is also gone. Gossip reaps failed members after the same time. */
 export const FORGET_MS = 72 * 3_600_000
 
 export interface GoneDependencies {
   readonly state: State
-  /** The datacenters of the WAN pool, our own included. */
+  /** The datacenters in the WAN pool, including this one. */
   readonly datacenters: () => readonly string[]
   readonly remove: (entry: FederationState) => Promise<void>
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** Runs while this server leads the primary. @returns ends it */
+/**
+ * Starts the cleanup; runs on the primary's leader.
+ * @returns a function that stops it
+ */
 export function forgetGoneDatacenters({ state, datacenters, remove, clock, log }: GoneDependencies): () => void {
   const met = new Set<string>()
   const sinceMs = clock.nowMs()
@@ -36,10 +40,10 @@ export function forgetGoneDatacenters({ state, datacenters, remove, clock, log }
       if (known.has(datacenter) || !(isOver || met.has(datacenter))) continue
       try {
         await remove(entry)
-        log.info('forgot the mesh gateways of a datacenter that is gone', { datacenter })
+        log.info('deleted the federation state of a departed datacenter', { datacenter })
       } catch (error) {
         const facts = { datacenter, error: messageOf(error) }
-        log.warn('the federation state of a datacenter that is gone could not be deleted', facts)
+        log.warn('failed to delete the federation state of a departed datacenter', facts)
       }
     }
   }

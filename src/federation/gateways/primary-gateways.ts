@@ -1,10 +1,10 @@
 /**
- * The primary pushes the addresses of its mesh gateways to secondaries whenever they change.
+ * The primary pushes its mesh gateway addresses to the secondaries whenever they change.
  *
- * Replication cannot deliver a changed address, since it runs through the gateway that is gone; the connections from the primary
- * to the secondaries still work. Servers of Consul do not know the call and rely on `primary_gateways`.
+ * Replication cannot deliver a changed address, because it runs through the old gateway, but connections from the
+ * primary to the secondaries still work. Consul servers do not support this call and rely on `primary_gateways`.
  *
- * Only servers of the primary may push, by their certificate. Pushed addresses never displace gateways that work
+ * Only the primary's servers may push, as proven by their certificate. Pushed addresses never displace working gateways
  * (gateway-order.ts).
  */
 import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random } from '#base'
@@ -16,7 +16,7 @@ import type { WanRouter } from '../wan/router.ts'
 import { catalogGateways } from './federation-states.ts'
 import type { GatewayLocator } from './gateway-locator.ts'
 
-/** What the primary sends to a secondary: its mesh gateways, as the catalog has them. */
+/** The push request: the primary's mesh gateways from its catalog. */
 export const PrimaryGatewaysRequest = struct('PrimaryGatewaysRequest', {
   Datacenter: string,
   PrimaryDatacenter: string,
@@ -26,10 +26,12 @@ export type PrimaryGatewaysRequest = ReturnType<typeof PrimaryGatewaysRequest.of
 
 const METHOD = 'Hanse.PrimaryGateways'
 const PUSH_TIMEOUT_MS = 10_000
-/** A secondary also hears of our gateways by replication: this is for when replication gets no answer. */
+/** Secondaries also learn the gateways through replication; the push matters only when replication is failing. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 
-/** The operation by which a secondary receives the gateways. `onPushed` runs after the locator knows them. */
+/**
+ * The RPC operation with which a secondary receives the gateways. `onPushed` runs after the locator has been updated.
+ */
 export function primaryGatewaysOperation(
   locator: GatewayLocator,
   onPushed: () => void,
@@ -41,7 +43,7 @@ export function primaryGatewaysOperation(
     reply: Empty,
     scope: 'here',
     callers: (_, { primaryDatacenter }) => primaryDatacenter,
-    anyone: 'servers of the primary have no token here, their certificate says who they are',
+    anyone: "the primary's servers have no token here and are authenticated by their certificate",
     run: async ({ primaryDatacenter, datacenter }, args) => {
       if (args.PrimaryDatacenter === primaryDatacenter && datacenter !== primaryDatacenter) {
         locator.setPushed(args.MeshGateways ?? [])
@@ -64,7 +66,7 @@ export class PrimaryGatewaysPusher {
   readonly #datacenter: string
   readonly #dependencies: PusherDependencies
   readonly #stop = new AbortController()
-  /** Secondary → the push that is under way; a newer one replaces it. */
+  /** The push in flight per secondary; a newer push replaces it. */
   readonly #pushes = new Map<string, AbortController>()
   #cancelWatch: () => void = () => {}
 
@@ -93,7 +95,7 @@ export class PrimaryGatewaysPusher {
     }
   }
 
-  /** Sends what the catalog holds now, until all servers of Hanse in the secondary have it. */
+  /** Pushes the current gateways, retrying until all Hanse servers in the secondary have them. */
   pushTo(datacenter: string): void {
     this.#pushes.get(datacenter)?.abort(new Error('replaced by a newer push'))
     const push = new AbortController()
@@ -103,7 +105,7 @@ export class PrimaryGatewaysPusher {
     })
   }
 
-  /** Servers of a secondary do not share what was pushed to them, so each one is told. */
+  /** A secondary's servers do not share pushed gateways, so each one gets its own push. */
   async #push(datacenter: string, signal: AbortSignal): Promise<void> {
     const { state, router, log } = this.#dependencies
     const backoff = new Backoff(RETRY, this.#dependencies)
@@ -126,7 +128,7 @@ export class PrimaryGatewaysPusher {
             told.add(node)
           } catch (error) {
             if (netError.is(error, 'RPC_REMOTE')) told.add(node)
-            else log.trace('a secondary could not be told of our mesh gateways', { node, error: messageOf(error) })
+            else log.trace('failed to push the mesh gateways to a secondary', { node, error: messageOf(error) })
           }
         }),
       )

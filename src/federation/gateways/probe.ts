@@ -1,9 +1,9 @@
 /**
- * Status.Ping to every other datacenter: seldom while it answers, often while it does not, at once when something has changed on
- * the way there.
+ * Health-checks every other datacenter with Status.Ping: rarely while it is reachable, frequently while it is not, and
+ * immediately after a change in its gateways or members.
  *
- * This notices that a datacenter is back without a user's call having to wait for it, and measures for how long one has been
- * silent.
+ * This detects a recovery without making a user's call wait for it, and measures how long a datacenter has been
+ * unreachable.
  */
 
 import { Backoff, type BackoffLimits, type Clock, type Random, sleep } from '#base'
@@ -19,9 +19,9 @@ export interface ProbedRouter {
 }
 
 const ANSWERING_MS = 5_000
-/** Calls are refused at once while a datacenter is silent, so it is found again within a second. */
+/** Calls fail fast while a datacenter is unreachable, so its recovery must be detected within a second. */
 const SILENT: BackoffLimits = { minMs: 50, maxMs: 1_000 }
-/** How often it looks which are due; a ping that is due earlier has a timer of its own. */
+/** Scheduler interval. A ping that is due sooner gets its own timer. */
 const TICK_MS = 1_000
 const PING_TIMEOUT_MS = 3_000
 
@@ -30,7 +30,7 @@ export interface ProbeDependencies {
   readonly reachability: Reachability
   readonly clock: Clock
   readonly random: Random
-  /** Tries the mesh gateways again that have failed, while the datacenter answers through others. */
+  /** Probes failed mesh gateways while the datacenter is reachable through others. */
   readonly retryFailed: (datacenter: string, signal: AbortSignal) => Promise<void>
 }
 
@@ -42,10 +42,10 @@ export class Probe {
   readonly #retryFailed: ProbeDependencies['retryFailed']
   readonly #retrying = new Set<string>()
   readonly #stop = new AbortController()
-  /** Datacenter → when it is due, monotonic. */
+  /** When each datacenter's next ping is due, on the monotonic clock. */
   readonly #due = new Map<string, number>()
   readonly #running = new Set<string>()
-  /** Datacenter → how long until the next ping, for those that are silent. */
+  /** The backoff for each unreachable datacenter. */
   readonly #silent = new Map<string, Backoff>()
 
   constructor(dependencies: ProbeDependencies) {
@@ -58,7 +58,7 @@ export class Probe {
 
   start(): void {
     const cancel = this.#reachability.onChange((datacenter, reachable) => {
-      // A call has found it silent, so it is pinged sooner than one that answers.
+      // A call has just failed, so switch to the faster ping schedule.
       if (!reachable) this.#failed(datacenter)
     })
     this.#stop.signal.addEventListener('abort', cancel, { once: true })
@@ -69,7 +69,7 @@ export class Probe {
     this.#stop.abort(new Error('the server is stopping'))
   }
 
-  /** Pings a datacenter now: gossip has just seen something of it, or other gateways lead there. */
+  /** Pings a datacenter immediately, after a gossip event or a gateway change. */
   now(datacenter: string): void {
     this.#silent.delete(datacenter)
     this.#due.set(datacenter, 0)
@@ -107,7 +107,7 @@ export class Probe {
     }
   }
 
-  /** Runs in the background: a silent gateway must not delay the next ping. */
+  /** Runs in the background, so that an unresponsive gateway does not delay the next ping. */
   #retryGateways(datacenter: string): void {
     if (this.#retrying.has(datacenter)) return
     this.#retrying.add(datacenter)
@@ -136,7 +136,7 @@ export class Probe {
         own: true,
       })
     } catch (error) {
-      // The router has recorded failures; a server's own error is an answer, too.
+      // The router has already recorded failures. An error returned by the server still proves reachability.
       if (netError.is(error, 'RPC_REMOTE')) this.#reachability.succeeded(datacenter)
     }
   }

@@ -1,28 +1,30 @@
 /**
- * What is known of the path to each datacenter: when it last answered, when it last did not, and what each gateway answered.
+ * Tracks the reachability of each datacenter: the last success, the last failure, and the result per gateway.
  *
- * One record that dialing writes and three read: the router (the circuit breaker: fail at once while a datacenter is known not
- * to answer), the replicators (try again when it opens) and diagnostics (which gateways, silent since when).
+ * The dialer writes it. It is read by the router (as a circuit breaker that fails fast while a datacenter is down), by
+ * the replicators (to retry on recovery) and by diagnostics.
  */
 import { type Clock, codeOf, HanseError, messageOf } from '#base'
 import { netError } from '#net'
 import type { RouteOutcome } from './gateway-order.ts'
 
-/** How long the circuit breaker of a datacenter stays open after a failure: calls fail at once, while probes go on. */
+/**
+ * How long a datacenter's circuit breaker stays open after a failure. Calls fail fast meanwhile, but probes continue.
+ */
 export const CIRCUIT_OPEN_MS = 5_000
-/** Datacenters and gateways that are remembered; the oldest record goes first. */
+/** Maximum number of datacenters or gateways tracked; the oldest record is evicted. */
 export const MAX_RECORDS = 4_096
-/** How long a gateway that did not lead to a datacenter is tried only after others. */
+/** How long a gateway that failed to reach a datacenter is deprioritized. */
 export const REFUSAL_MEMORY_MS = 60_000
 
-/** What is known of the path to one datacenter. */
+/** The reachability state of one datacenter. */
 export interface DatacenterPath {
-  /** When the datacenter last answered, by the monotonic clock; undefined if it never did. */
+  /** When the datacenter last responded, on the monotonic clock; undefined if it never has. */
   readonly lastSuccessMs: number | undefined
   readonly lastFailureMs: number | undefined
   readonly lastError: string
   readonly lastErrorCode: string
-  /** The gateway that the last failure came from, "host:port"; empty where none was tried. */
+  /** The "host:port" of the gateway in the last failure; empty if none was tried. */
   readonly lastGateway: string
   /** When it last became reachable or unreachable, wall time. */
   readonly sinceWallMs: number
@@ -50,21 +52,21 @@ function gatewayOf(error: unknown): string {
   return typeof address === 'string' ? address : ''
 }
 
-/** Whether nothing answered at the address that was dialled, not even TCP. */
+/** Whether a dial failed before a TCP connection was established. */
 export function isSilent(error: unknown): boolean {
   if (netError.is(error, 'DIAL_TIMEOUT')) return error.facts.step === 'connection request'
   return netError.is(error, 'DIAL_REFUSED', 'DIAL_UNREACHABLE')
 }
 
-/** Records whether each datacenter answers, and tells listeners when that changes. */
+/** Records whether each datacenter is reachable, and notifies listeners of changes. */
 export class Reachability {
   readonly #clock: Clock
   readonly #paths = new Map<string, DatacenterPath>()
   /**
-   * Maps the "host:port" of a gateway that did not answer itself to what went wrong; the entry goes once it answers.
+   * Errors of gateways that were themselves unreachable, by "host:port". An entry is removed once the gateway responds.
    */
   readonly #gateways = new Map<string, GatewayOutcome>()
-  /** Maps a datacenter and a gateway's "host:port" to whether the gateway led there. */
+  /** The result of the last dial for each pair of datacenter and gateway "host:port". */
   readonly #routes = new Map<string, RouteOutcome & { readonly error: string }>()
   readonly #listeners = new Set<(datacenter: string, reachable: boolean) => void>()
 
@@ -82,12 +84,12 @@ export class Reachability {
     return this.#paths.get(datacenter)
   }
 
-  /** Returns how a gateway itself failed to answer; undefined where it did answer, or was not tried. */
+  /** Returns why a gateway itself was unreachable; undefined if it responded or was not tried. */
   gateway(address: string): GatewayOutcome | undefined {
     return this.#gateways.get(address)
   }
 
-  /** What became of the last dial to a datacenter through the gateway at an address; refusals are forgotten in time. */
+  /** The result of the last dial to a datacenter through a gateway address. Failures expire. */
   route(datacenter: string, address: string): (RouteOutcome & { readonly error: string }) | undefined {
     const route = this.#routes.get(routeKey(datacenter, address))
     const old = route?.answered === false && this.#clock.nowMs() - route.atMs > REFUSAL_MEMORY_MS
@@ -129,7 +131,7 @@ export class Reachability {
     remember(this.#routes, routeKey(datacenter, address), { answered: true, atMs: this.#clock.nowMs(), error: '' })
   }
 
-  /** A datacenter did not answer through a gateway: because of the gateway, or of what is behind it. */
+  /** Records a failed dial through a gateway, caused by either the gateway or the servers behind it. */
   gatewayRefused(datacenter: string, address: string, error: unknown): void {
     const text = messageOf(error)
     if (isSilent(error)) {
@@ -139,7 +141,8 @@ export class Reachability {
   }
 
   /**
-   * Whether the circuit breaker of a datacenter is open: it failed so recently that trying again would only make callers wait.
+   * Whether a datacenter's circuit breaker is open: it failed so recently that another attempt would only make callers
+   * wait.
    */
   circuitOpen(datacenter: string): boolean {
     const path = this.#paths.get(datacenter)
@@ -147,13 +150,13 @@ export class Reachability {
     return this.#clock.nowMs() - path.lastFailureMs < CIRCUIT_OPEN_MS
   }
 
-  /** Closes the circuit breaker: failures of the old gateways say nothing of new ones. */
+  /** Closes the circuit breaker, since failures of the old gateways do not apply to new ones. */
   reopen(datacenter: string): void {
     const path = this.#paths.get(datacenter)
     if (path && !path.reachable) this.#paths.set(datacenter, { ...path, lastFailureMs: undefined })
   }
 
-  /** Milliseconds since the datacenter last answered; Infinity when it never did. */
+  /** Milliseconds since the datacenter last responded; Infinity if it never has. */
   silentMs(datacenter: string): number {
     const last = this.#paths.get(datacenter)?.lastSuccessMs
     return last === undefined ? Number.POSITIVE_INFINITY : this.#clock.nowMs() - last

@@ -1,5 +1,5 @@
 /**
- * Clients of the servers of this release: found by the name of their Service, checked by the release's authority.
+ * HTTP clients for this release's servers, addressed by their Service name and verified against the release's CA.
  */
 import {
   type ApiAnswer,
@@ -17,10 +17,13 @@ import { APPLICATION_METHOD, COMPONENT_METHOD, globalMethod } from './acl-object
 import type { Secrets } from './secrets.ts'
 import { type ControllerSettings, isSecondary, type SecretKey } from './settings.ts'
 
-/** The port at which servers tell proxies their configuration. */
+/** The servers' xDS port. */
 const GRPC_PORT = 8502
 
-/** How pods reach the servers, which they log in to and are told their configuration by. @throws SECRET_MISSING */
+/**
+ * Returns the addresses, CA and auth method that pods use for login and xDS.
+ * @throws SECRET_MISSING
+ */
 export function serversForPods(
   { name, namespace, tls, servers, acls }: ControllerSettings,
   names: SecretNames,
@@ -35,36 +38,41 @@ export function serversForPods(
   }
 }
 
-/** Who asks: with the token of a Secret; logged in for this datacenter, or for all; or nobody. */
+/**
+ * How a client authenticates: with the token in a Secret, by logging in for a local or a global token, or not at all.
+ */
 export type Asker = { readonly tokenIn: SecretKey } | 'local' | 'global' | 'nobody'
 
 const LOGOUT_MS = 2_000
 
-/** Reports its requests to the liveness probe, so that a long run against slow servers is not taken for stuck. */
+/**
+ * Marks its requests as external waits, so that the liveness probe does not treat a long run against slow servers as
+ * stuck.
+ */
 class TokenClient extends HttpClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ApiAnswer> {
     return externalWait(super.request(method, path, options))
   }
 }
 
-/** Reports its requests as TokenClient does. */
+/** Marks its requests as external waits, like TokenClient. */
 class ComponentClient extends LoginClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ApiAnswer> {
     return externalWait(super.request(method, path, options))
   }
 }
 
-/** Gives clients of the servers of this release, one for each way to ask. */
+/** Provides one client of this release's servers per set of credentials. */
 export class Servers {
   readonly #settings: ControllerSettings
   readonly #names: SecretNames
   readonly #secrets: Secrets
   readonly #signal: AbortSignal
-  /** The clients by who asks; they are made anew when the authority is another. */
+  /** Clients by credentials. Cleared when the CA changes. */
   readonly #clients = new Map<string, HttpClient>()
   #caPem = ''
 
-  /** @param signal - ends all requests: who no longer leads must write nothing */
+  /** @param signal - cancels all requests, because a replica that has lost leadership must not write */
   constructor(settings: ControllerSettings, names: SecretNames, secrets: Secrets, signal: AbortSignal) {
     this.#settings = settings
     this.#signal = signal
@@ -72,7 +80,10 @@ export class Servers {
     this.#secrets = secrets
   }
 
-  /** Without access control there are no tokens, and nobody sends one. @throws SECRET_MISSING for the authority or a token */
+  /**
+   * Returns the client for the given credentials. With ACLs disabled, no token is sent.
+   * @throws SECRET_MISSING for the CA or a token
+   */
   as(asker: Asker): HttpClient {
     const { tls, acls } = this.#settings
     const caPem = tls.enabled ? this.#secrets.needed(this.#names.caCert) : ''
@@ -88,7 +99,7 @@ export class Servers {
     return made
   }
 
-  /** Gives back the tokens that were got by logging in. */
+  /** Logs out, which destroys the tokens obtained by login. */
   async close(): Promise<void> {
     const clients = [...this.#clients.values()]
     await Promise.all(clients.map((client) => (client instanceof LoginClient ? client.logout(LOGOUT_MS) : undefined)))

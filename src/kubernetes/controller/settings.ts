@@ -1,5 +1,5 @@
 /**
- * What the chart tells the controller: JSON files with the names of the objects and the values of the release.
+ * The controller's settings: JSON files rendered by the Helm chart, with the release's object names and values.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -8,42 +8,45 @@ import { any, bool, type Infer, int, list, string, struct } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import { InjectionSettings } from '../injection/injection-settings.ts'
 
-/** A key in a Secret; both empty: none was named. */
+/** A key in a Secret. Both fields are empty if none is configured. */
 const SecretKey = struct('SecretKey', { secretName: string, secretKey: string })
 export type SecretKey = Infer<typeof SecretKey>
 
 const WAN_ADDRESS = struct('WanAddress', { source: string, port: int, static: string })
 
-/** A gateway that the values list. */
+/** An ingress or terminating gateway listed in the Helm values. */
 const EdgeGateway = struct('EdgeGateway', {
-  /** Its kind in the catalog: `ingress-gateway` or `terminating-gateway`. */
+  /** The service kind in the catalog: `ingress-gateway` or `terminating-gateway`. */
   kind: string,
-  /** Its name in the catalog. Those of its objects in Kubernetes have the prefix of all before it. */
+  /** The service name in the catalog. Its Kubernetes objects have this name with the release prefix. */
   name: string,
-  /** Where it listens; for an ingress gateway what its Service has, whether its config entry has listeners there or not. */
+  /**
+   * Listener ports. For an ingress gateway these are the Service's ports, whether or not its config entry has listeners
+   * on them.
+   */
   ports: listOf(int),
 })
 export type EdgeGateway = Infer<typeof EdgeGateway>
 
-/** What the chart tells the controller. */
+/** The settings that the chart renders for the controller. */
 export const ControllerSettings = struct('ControllerSettings', {
-  /** Prefix of all objects. */
+  /** Name prefix of all the release's objects. */
   name: string,
   release: string,
   logJson: bool,
   namespace: string,
   datacenter: string,
   domain: string,
-  /** The primary datacenter; empty where this one is it, or is alone. */
+  /** The primary datacenter; empty if this datacenter is the primary or is not federated. */
   primaryDatacenter: string,
-  /** Whether custom resources become config entries. */
+  /** Whether custom resources are synced to config entries. */
   customResources: bool,
   injection: InjectionSettings,
   servers: struct('Servers', {
     port: int,
-    /** Whether they mount certificates; without TLS only the members of etcd beside them use these. */
+    /** Whether servers mount certificates. With TLS disabled, only their managed etcd members use them. */
     certificates: bool,
-    /** Those with a lower number stay as they are in an upgrade. */
+    /** The StatefulSet's update partition: pods with a lower ordinal are not upgraded. */
     updatePartition: int,
   }),
   tls: struct('Tls', {
@@ -59,55 +62,62 @@ export const ControllerSettings = struct('ControllerSettings', {
     createReplicationToken: bool,
     bootstrapToken: SecretKey,
     replicationToken: SecretKey,
-    /** Which ServiceAccounts of applications may log in. */
+    /** Selects the application ServiceAccounts that may log in. */
     bindingRuleSelector: string,
-    /** Calls without a token may read the names of nodes and services, as DNS and other datacenters need it. */
+    /** Whether anonymous requests may read nodes and services, which DNS and other datacenters require. */
     anonymousReads: bool,
   }),
   federation: struct('Federation', {
     createSecret: bool,
-    /** URL of this cluster's API as the primary reaches it. */
+    /** URL at which the primary reaches this cluster's Kubernetes API. */
     k8sAuthMethodHost: string,
   }),
   meshGateway: struct('MeshGateway', { enabled: bool, service: string, port: int, wanAddress: WAN_ADDRESS }),
   /** Ingress and terminating gateways. */
   gateways: listOf(EdgeGateway),
-  /** Those that objects of the Kubernetes Gateway API ask for. */
+  /** Gateways defined through the Kubernetes Gateway API. */
   apiGateways: struct('ApiGateways', {
     enabled: bool,
     /** Name of the GatewayClass. */
     className: string,
-    /** What runs each, as objects with a placeholder for its name. */
+    /** Workload templates, with a placeholder for the gateway's name. */
     manifests: listOf(any),
-    /** Names that no gateway may have. */
+    /** Reserved names that no gateway may use. */
     taken: listOf(string),
   }),
 })
 export type ControllerSettings = Infer<typeof ControllerSettings>
 
-/** Settings that the controller of the first release does not know, and would refuse to start with. */
+/** File for newer settings, which the first release's controller would reject at startup. */
 const FURTHER = 'further.json'
 
 /**
- * Reads settings. Those of a later release may have more in them: an upgrade changes them first, and a controller that restarts
- * before it is replaced must still begin.
+ * Parses the settings and ignores unknown keys: an upgrade updates the ConfigMap first, and an old controller that
+ * restarts before it is replaced must still start.
  */
 function settingsOf(text: string, further = '{}'): ControllerSettings {
   return ControllerSettings.fromJson({ ...JSON.parse(text), ...JSON.parse(further) }, '', { unknownKeys: 'skip' })
 }
 
-/** Reads the files that the chart has made. @param path - of the first @throws what reading throws; JSON_TYPE */
+/**
+ * Reads the settings files rendered by the chart.
+ * @param path - path of the main file
+ * @throws file system errors; JSON_TYPE
+ */
 export function readSettings(path: string): ControllerSettings {
   const further = join(dirname(path), FURTHER)
   return settingsOf(readFileSync(path, 'utf8'), existsSync(further) ? readFileSync(further, 'utf8') : undefined)
 }
 
-/** An object that may have files. */
+/** A Kubernetes ConfigMap. */
 export interface ConfigMap extends KubeObject {
   readonly data?: Readonly<Record<string, string>>
 }
 
-/** Reads the settings in a release's ConfigMap; undefined for an object without them. @throws JSON_TYPE */
+/**
+ * Reads the settings from a release's ConfigMap; undefined if it has none.
+ * @throws JSON_TYPE
+ */
 export function settingsIn({ data }: ConfigMap): ControllerSettings | undefined {
   const text = data?.['controller.json']
   return text === undefined ? undefined : settingsOf(text, data?.[FURTHER])

@@ -1,14 +1,14 @@
 /**
- * Keeps `caBundle` in a ValidatingWebhookConfiguration or MutatingWebhookConfiguration of the chart.
+ * Reconciles `caBundle` in the chart's ValidatingWebhookConfiguration or MutatingWebhookConfiguration.
  *
- * Helm and Argo CD may create the object after the controller has started, and `kubectl replace` empties the field, so the
- * object is watched.
+ * The object is watched, because Helm and Argo CD may create it after the controller has started, and `kubectl replace`
+ * clears the field.
  */
 import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
 import { Reconciler } from './reconciler.ts'
 
-/** Bounds the outage when a watch has died without a sign. */
+/** Bounds the outage if the watch fails silently. */
 const RESYNC_MS = 10_000
 
 interface Configuration extends KubeObject {
@@ -18,7 +18,7 @@ interface Configuration extends KubeObject {
 export interface WebhookConfigurationOptions {
   readonly resource: Resource
   readonly name: string
-  /** The CA of the certificate that this replica serves; undefined until it serves. */
+  /** The CA of this replica's serving certificate; undefined until the webhook is serving. */
   readonly caPem: () => string | undefined
   /** Annotations that the object must have. */
   readonly annotations?: () => Readonly<Record<string, string>>
@@ -44,7 +44,8 @@ export function reconcileWebhookConfiguration(
       Object.entries(annotations).every(([key, value]) => present[key] === value)
     if (found?.webhooks !== undefined && !isCurrent) {
       const webhooks = found.webhooks.map((each) => ({ ...each, clientConfig: { ...each.clientConfig, caBundle } }))
-      // A merge patch replaces the whole list: without the version it could undo an upgrade that came after the read.
+      // A merge patch replaces the whole list, so without `resourceVersion` it could undo an upgrade that happened
+      // after the read.
       const metadata = { name, resourceVersion: found.metadata.resourceVersion, annotations }
       await api.merge(resource, { name }, { metadata, webhooks })
     }

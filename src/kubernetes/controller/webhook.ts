@@ -1,6 +1,6 @@
 /**
- * The admission webhook: Kubernetes asks whether a custom resource may be written, and a bad spec is refused with the field
- * that is wrong, before it is stored; and what a new pod needs to be in the mesh.
+ * The admission webhook server. It validates custom resources, naming the invalid field, and mutates new pods to inject
+ * the sidecar.
  *
  * The same server responds to the kubelet's probes: `/healthz` for readiness, `/livez` for liveness.
  *
@@ -24,7 +24,7 @@ import type { InjectablePod } from '../injection/pods.ts'
 import { FINALIZER } from './config-entries.ts'
 import { OpenReviews } from './open-reviews.ts'
 
-/** Kubernetes takes no object above 1.5 MiB; a review holds the old one as well. */
+/** Kubernetes limits an object to 1.5 MiB, and a review contains both the old and the new object. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
 const REQUEST_TIMEOUT_MS = 10_000
 
@@ -35,7 +35,7 @@ interface Review {
     readonly kind: { readonly kind: string }
     readonly operation: string
     readonly object: CustomObject | null
-    /** As it was, where it is changed. */
+    /** The previous version, for updates. */
     readonly oldObject?: CustomObject | null
   }
 }
@@ -52,9 +52,9 @@ interface PodReview {
 }
 
 /**
- * Why an object must not be written; undefined where it may.
+ * Validates a custom resource and returns the reason to reject it, if any.
  *
- * @param before - the object that it replaces
+ * @param before - the previous version, for updates
  */
 export function refusalOf(
   kindName: string,
@@ -63,7 +63,7 @@ export function refusalOf(
   before?: CustomObject | null,
 ): string | undefined {
   const kind = CUSTOM_RESOURCES.find((each) => each.kind === kindName)
-  if (kind === undefined) return `kind "${kindName}" is not known here`
+  if (kind === undefined) return `unknown kind "${kindName}"`
   const { name } = object.metadata
   if (kind.onlyName !== undefined && name !== kind.onlyName) {
     return `${kind.kind} resource name must be "${kind.onlyName}"`
@@ -75,14 +75,14 @@ export function refusalOf(
     const entry = configEntryName(written)
     const old = before ? writtenNameOf(kind, before, datacenter) : entry
     if (old === undefined || old === entry) return undefined
-    // The old entry would stay in force, and no object would stand for it.
-    return `spec.destination.name: cannot change from "${old}" to "${entry}": delete this object, and create another`
+    // The old entry would remain in effect with no object that owns it.
+    return `spec.destination.name: cannot change from "${old}" to "${entry}": delete this object and create a new one`
   } catch (error) {
     return messageOf(error)
   }
 }
 
-/** @returns undefined for an object that never stood for an entry */
+/** @returns undefined for an object that was never synced to an entry */
 function writtenNameOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): string | undefined {
   // An earlier release may have accepted a spec that this one rejects.
   if (object.metadata.finalizers?.includes(FINALIZER)) return entryNameOf(kind, object)
@@ -98,14 +98,14 @@ function validEntryOf(kind: CustomResourceKind, object: CustomObject, datacenter
   }
 }
 
-/** Answers about a pod that is written. */
+/** Handles the admission review of a pod. */
 export type PodAdmission = (pod: InjectablePod, namespace: string) => AdmissionAnswer | Promise<AdmissionAnswer>
 
 interface WebhookOptions {
   readonly port: number
   readonly datacenter: string
   readonly log: Logger
-  /** Absent where pods are not injected. */
+  /** Undefined if sidecar injection is disabled. */
   readonly admitPod?: PodAdmission | undefined
   readonly probes: {
     readonly isReady: () => boolean
@@ -118,7 +118,7 @@ export class Webhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
   readonly #reviews = new OpenReviews()
-  /** Any pod can send requests. */
+  /** Rate-limited, because any pod can send requests. */
   readonly #log: LimitedLog
 
   constructor(options: WebhookOptions) {
@@ -126,7 +126,10 @@ export class Webhook {
     this.#log = new LimitedLog(options.log)
   }
 
-  /** Serves with a certificate; a new one is in force for connections to come. @throws LISTEN_IN_USE, LISTEN_FAILED */
+  /**
+   * Starts serving, or switches new connections to a new certificate.
+   * @throws LISTEN_IN_USE, LISTEN_FAILED
+   */
   async use({ certPem, keyPem }: PemPair): Promise<void> {
     if (this.#server !== undefined) return this.#server.setSecureContext({ cert: certPem, key: keyPem })
     const options = {
@@ -156,7 +159,7 @@ export class Webhook {
     if (request.method === 'GET' && request.url === '/livez') {
       const stuck = probes.stuck()
       if (stuck.length > 0)
-        this.#log.warn('liveness', 'the liveness probe fails: reconcilers are stuck', { stuck: stuck.join(', ') })
+        this.#log.warn('liveness', 'liveness probe failed: reconcilers are stuck', { stuck: stuck.join(', ') })
       return void end(stuck.length === 0 ? 200 : 503, '{}')
     }
     const path = request.url?.split('?')[0]
@@ -171,7 +174,7 @@ export class Webhook {
     try {
       end(200, JSON.stringify(await review(await this.#bodyOf(request))))
     } catch (error) {
-      this.#log.warn('review', 'an admission review could not be answered', { error: messageOf(error) })
+      this.#log.warn('review', 'failed to process an admission review', { error: messageOf(error) })
       end(400, '{}')
     } finally {
       this.#reviews.end(request)
@@ -183,7 +186,7 @@ export class Webhook {
     let length = 0
     for await (const chunk of request) {
       length += chunk.length
-      if (length > MAX_REVIEW_BYTES) throw new Error(`it is larger than ${MAX_REVIEW_BYTES} bytes`)
+      if (length > MAX_REVIEW_BYTES) throw new Error(`the review is larger than ${MAX_REVIEW_BYTES} bytes`)
       this.#reviews.add(request, chunk.length)
       chunks.push(chunk)
     }

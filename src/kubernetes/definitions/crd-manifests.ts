@@ -1,20 +1,21 @@
 /**
- * The definitions of the custom resources, made from the shapes of the config entries: a field that an entry gets is one of
- * its custom resource as well. Pure.
+ * Generates the CRDs from the config entry schemas, so that every new entry field also appears in its custom resource.
+ * No I/O.
  *
- * Source: structural schemas, https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/
+ * Source: structural schemas,
+ * https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/
  */
 import { configEntryFields, type Kind } from '#codec'
 import { type CustomResourceKind, GROUP } from './custom-resources.ts'
 
 type Schema = Readonly<Record<string, unknown>>
 
-/** Fields of an entry that its spec does not have: its identity, and what servers add. */
+/** Entry fields that are omitted from the spec: the entry's identity and server-set fields. */
 const NOT_IN_SPEC = new Set([
   ...['Kind', 'Name', 'Namespace', 'Partition', 'Meta', 'Hash', 'CreateIndex', 'ModifyIndex', 'RaftIndex'],
   ...['Status', 'EnterpriseMeta'],
 ])
-/** Fields of an intention's sources that servers compute, or that only Consul's earlier intentions have. */
+/** Intention source fields that servers compute, or that only Consul's legacy intentions have. */
 const COMPUTED = /^(?:Legacy.*|Precedence)$/
 
 const PRESERVED: Schema = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true }
@@ -35,7 +36,7 @@ const SCALARS: Readonly<Record<string, Schema>> = {
 }
 
 /**
- * Fields with a fixed set of values that the servers do not check: a misspelt one would be taken, and have no effect.
+ * Enum fields that the servers do not validate: a misspelled value would be accepted and have no effect.
  *
  * Source: Consul's documentation of the config entries.
  */
@@ -46,19 +47,22 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
 }
 
 /**
- * Lists that name services, which Consul's custom resources let have a namespace and a partition. Kubernetes forgets fields that a
- * definition does not have: a rule for one partition would be in force for all.
+ * Lists of services whose items may have a namespace and a partition in Consul's CRDs. Kubernetes prunes fields that
+ * the CRD lacks, so without them a rule for one partition would apply to all.
  */
 const PLACED = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
 const PLACE = { type: 'string', description: 'There is only "default"' }
 
-/** "MeshGateway" → "meshGateway", "TLS" → "tls", "CAFile" → "caFile": the names that Consul's custom resources have. */
+/**
+ * Converts a field name to its spelling in Consul's CRDs: "MeshGateway" → "meshGateway", "TLS" → "tls", "CAFile" →
+ * "caFile".
+ */
 export function specName(field: string): string {
   const [capitals = ''] = /^[A-Z]+(?![a-z])|^[A-Z]/.exec(field) ?? []
   return capitals.toLowerCase() + field.slice(capitals.length)
 }
 
-/** @param name - of the field that has it */
+/** @param name - the name of the field with this type */
 function schemaOf(kind: Kind<unknown>, name = ''): Schema {
   const { inside, kindName } = kind
   if (inside !== undefined) {
@@ -99,7 +103,7 @@ const CONDITION: Schema = {
   ),
 }
 
-/** The manifest of one kind. */
+/** Returns the CRD of one kind. */
 export function crdManifest(kind: CustomResourceKind): object {
   const { plural, version, entryKind } = kind
   return {
@@ -108,7 +112,7 @@ export function crdManifest(kind: CustomResourceKind): object {
     metadata: {
       name: `${plural}.${GROUP}`,
       labels: { component: 'crd' },
-      // Kubernetes deletes all objects of a kind with its definition: this keeps what users wrote when the release goes.
+      // Deleting a CRD deletes all its objects, so this preserves the users' resources when the release is uninstalled.
       annotations: { 'helm.sh/resource-policy': 'keep' },
     },
     spec: {

@@ -1,8 +1,8 @@
 /**
- * Custom resources and the config entries that they stand for. Pure.
+ * Custom resource kinds and their conversion to config entries. No I/O.
  *
- * A spec has the fields of the entry with a small first letter; the entry's reader takes them as they are. The name is that
- * of the object, but for intentions, whose destination names the service.
+ * A spec has the entry's fields in camelCase, which the entry decoder accepts unchanged. The entry is named after the
+ * object, except for intentions, which are named after their destination service.
  */
 import { type ConfigEntry, type ConfigEntryKind, isConfigEntryKind } from '#codec'
 import { ENTRY_KINDS, entryFromValue, entryKind, normalizeEntry, validateEntry } from '#mesh'
@@ -12,10 +12,10 @@ import { kubernetesError } from '../errors.ts'
 export const GROUP = 'consul.hashicorp.com'
 const VERSION = 'v1alpha1'
 
-/** A kind of custom resource, and the kind of config entry that it stands for. */
+/** A custom resource kind and its config entry kind. */
 export interface CustomResourceKind extends Resource {
   readonly entryKind: ConfigEntry['Kind']
-  /** The only name that there may be. */
+  /** The required name of a singleton resource. */
   readonly onlyName?: string
 }
 
@@ -41,7 +41,7 @@ export const CUSTOM_RESOURCES: readonly CustomResourceKind[] = Object.keys(ENTRY
     return resource === undefined ? [] : [custom(entry, resource.kind, resource.onlyName)]
   })
 
-/** One condition of a status; `Synced` says whether the entry is in the primary. */
+/** A status condition. `Synced` reports whether the entry is stored in the primary. */
 export interface Condition {
   readonly type: string
   readonly status: 'True' | 'False' | 'Unknown'
@@ -55,21 +55,21 @@ export interface CustomObject extends KubeObject {
   readonly status?: { readonly conditions?: readonly Condition[]; readonly lastSyncedTime?: string }
 }
 
-/** Who manages an entry, in its Meta. */
+/** Meta keys that record an entry's owner. */
 export const SOURCE_META = 'external-source'
 export const DATACENTER_META = 'consul.hashicorp.com/source-datacenter'
 export const KUBERNETES = 'kubernetes'
 
-/** A datacenter has one such entry, which therefore has no name. */
+/** This entry kind is a singleton per datacenter and has no name. */
 const NAMELESS: ConfigEntry['Kind'] = 'mesh'
 
-/** Names of a namespace or partition by which a rule is about what it is about without them. */
+/** Namespace and partition values that are equivalent to omitting the field. */
 const USUAL_PLACES: ReadonlySet<unknown> = new Set(['', 'default', '*'])
 
 /**
- * Whether a field that entries do not have says what holds anyway: the namespace or partition "default", or all.
+ * Whether an unknown field is a namespace or partition that can be ignored, because it is "default" or a wildcard.
  *
- * @throws PLACE_MISSING for another one: without it, the entry would be about more than was meant
+ * @throws PLACE_MISSING for any other value: dropping it would widen the entry's scope
  */
 function isUsualPlace(spec: object, key: string): boolean {
   const words = key.split(/[.[\]]+/).filter(Boolean)
@@ -81,7 +81,7 @@ function isUsualPlace(spec: object, key: string): boolean {
   return true
 }
 
-/** The name of the entry that an object stands for, whether its spec is valid or not. */
+/** Returns the name of an object's config entry, even if the spec is invalid. */
 export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata, spec }: CustomObject): string {
   if (kind === NAMELESS) return NAMELESS
   const destination = kind === 'service-intentions' ? spec?.['destination'] : undefined
@@ -90,9 +90,9 @@ export function entryNameOf({ entryKind: kind }: CustomResourceKind, { metadata,
 }
 
 /**
- * The entry that an object stands for, checked.
+ * Converts an object to a validated config entry.
  *
- * @param datacenter - of the cluster that has the object
+ * @param datacenter - the datacenter of the object's cluster
  * @throws HanseError ENTRY_DECODE, ENTRY_INVALID, PLACE_MISSING naming the field
  */
 export function entryOf(
@@ -103,7 +103,7 @@ export function entryOf(
   const { destination, ...rest } = spec
   const isIntentions = kind.entryKind === 'service-intentions'
   const named = isIntentions && typeof destination === 'object' && destination !== null && 'name' in destination
-  // Intentions for a service of one namespace would apply to the service of that name in all.
+  // Intentions for a service in one namespace would otherwise apply to that service name in all namespaces.
   if (isIntentions) for (const key of Object.keys(destination ?? {})) isUsualPlace(spec, `destination.${key}`)
   const value = {
     ...(isIntentions ? rest : spec),

@@ -1,16 +1,16 @@
 /**
- * Resolves the backends of routes to services of the mesh, and decides whether a route may use them. Pure.
+ * Resolves route backendRefs to mesh services, and checks that the route is permitted to use them. No I/O.
  *
- * Service names in the mesh have no namespace, so checking the namespace that a backendRef names is not enough: the name can stand for
- * the pods of another one. A name that nothing in the cluster has is a service on machines or in another datacenter, and only
- * intentions restrict it.
+ * Mesh service names have no namespace, so checking the backendRef's namespace is not enough: the name may resolve to
+ * pods in another namespace. A name that nothing in the cluster uses refers to a service on VMs or in another
+ * datacenter, and only intentions restrict it.
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { type Backend, type Condition, condition, isGranted, type ReferenceGrant, type Route } from './objects.ts'
 import { RouteProblem } from './route-rules.ts'
 
-/** A Service, as far as a backend is resolved by it. */
+/** The Service fields needed to resolve a backend. */
 export interface BackendService extends KubeObject {
   readonly spec?: { readonly ports?: readonly { readonly port: number; readonly targetPort?: number | string }[] }
 }
@@ -40,21 +40,22 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
   return (routeKind, route, backend) => {
     const from = { kind: routeKind, namespace: route.metadata.namespace ?? '' }
     const { group = '', kind = 'Service', name, namespace = from.namespace, port } = backend
-    if (group !== '' || kind !== 'Service') throw unresolved('InvalidKind', `a backend is a Service, not a "${kind}"`)
+    if (group !== '' || kind !== 'Service')
+      throw unresolved('InvalidKind', `a backend must be a Service, not a "${kind}"`)
     if (!isGranted(grants, from, { kind, namespace, name })) {
-      throw unresolved('RefNotPermitted', `no ReferenceGrant lets it name Service "${namespace}/${name}"`)
+      throw unresolved('RefNotPermitted', `no ReferenceGrant permits the reference to Service "${namespace}/${name}"`)
     }
     const sameName = byName.get(foldCase(name)) ?? []
     const service = sameName.find(({ metadata }) => metadata.namespace === namespace)
     const owners = [...(podNamespaces?.get(foldCase(name)) ?? ownersWithoutPods(sameName, route))].sort()
     if (owners.length > 0 && !owners.includes(namespace)) {
       if (service === undefined) {
-        const message = `there is no Service "${namespace}/${name}"; the service of that name is in namespace "${owners[0]}"`
+        const message = `Service "${namespace}/${name}" not found; the service with that name is in namespace "${owners[0]}"`
         throw unresolved('BackendNotFound', message)
       }
       const other = owners.find((owner) => !isGranted(grants, from, { kind, namespace: owner, name }))
       if (other !== undefined) {
-        const message = `the service "${name}" of the mesh is in namespace "${other}", which has no ReferenceGrant for the route`
+        const message = `mesh service "${name}" is in namespace "${other}", which has no ReferenceGrant for the route`
         throw unresolved('RefNotPermitted', message)
       }
     }
@@ -71,7 +72,10 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
   }
 }
 
-/** While a service has no pods, the oldest Service has its name. One that is newer than the route cannot take the route's backend. */
+/**
+ * While a service has no pods, the oldest Service owns the name. A Service newer than the route cannot take over the
+ * route's backend.
+ */
 function ownersWithoutPods(services: readonly BackendService[], route: Route): readonly string[] {
   const [oldest] = [createdAt(route), ...services.map(createdAt)].filter((time) => time !== '').sort()
   const owners = services.filter((service) => createdAt(service) <= (oldest ?? ''))

@@ -1,5 +1,5 @@
 /**
- * The listeners of a Gateway → whether each can be served, and the listeners of the config entry `api-gateway`. Pure.
+ * Validates a Gateway's listeners and translates them to the listeners of an `api-gateway` config entry. No I/O.
  */
 import { covers } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
@@ -20,21 +20,21 @@ export interface CertificateObjects {
   /** The release's namespace, where the gateways run. */
   readonly namespace: string
   readonly grants: readonly ReferenceGrant[]
-  /** Whether a Secret of the release's namespace has a certificate. */
+  /** Whether a Secret in the release's namespace contains a certificate. */
   readonly hasCertificate: (secret: string) => boolean
 }
 
 export interface ListenerPlan {
   readonly listener: GatewayListener
-  /** Kinds of routes that it takes. */
+  /** The route kinds that the listener accepts. */
   readonly kinds: readonly RouteKind[]
-  /** What keeps it from being served; empty where nothing does. */
+  /** Conditions that prevent the listener from being served. */
   readonly problems: readonly Condition[]
-  /** How many routes it has. */
+  /** The number of attached routes. */
   routes: number
 }
 
-/** What listeners of each protocol are in the entry, and which routes they take. */
+/** For each listener protocol, the config entry protocol and the accepted route kind. */
 const PROTOCOLS: ReadonlyMap<string, { readonly entry: string; readonly kind: RouteKind; readonly tls: boolean }> =
   new Map([
     ['HTTP', { entry: 'http', kind: 'HTTPRoute', tls: false }],
@@ -72,7 +72,7 @@ const secretsOf = ({ protocol, tls }: GatewayListener) =>
 const isSupported = ({ protocol, tls }: GatewayListener): boolean =>
   PROTOCOLS.has(protocol) && (PROTOCOLS.get(protocol)?.tls === false || (tls?.mode ?? 'Terminate') === 'Terminate')
 
-/** The listeners of a port are one Envoy listener. Where they contradict each other, the Gateway API forbids picking one. */
+/** All listeners on a port share one Envoy listener. If they conflict, the Gateway API forbids picking a winner. */
 function conflictsOf(listener: GatewayListener, all: readonly GatewayListener[]): readonly Condition[] {
   if (!isSupported(listener)) return []
   for (const other of all) {
@@ -83,11 +83,11 @@ function conflictsOf(listener: GatewayListener, all: readonly GatewayListener[])
     }
     if (other.protocol !== listener.protocol) return conflict('ProtocolConflict', `and the protocol ${other.protocol}`)
     if (PROTOCOLS.get(listener.protocol)?.entry === 'tcp') {
-      return conflict('HostnameConflict', 'and connections are not routed by hostname')
+      return conflict('HostnameConflict', 'and TCP connections cannot be routed by hostname')
     }
     if ((other.hostname ?? '') === (listener.hostname ?? '')) return conflict('HostnameConflict', 'and hostname')
     if (JSON.stringify(versionsOf(other)) !== JSON.stringify(versionsOf(listener))) {
-      return conflict('ProtocolConflict', 'and other TLS versions')
+      return conflict('ProtocolConflict', 'and different TLS versions')
     }
   }
   return []
@@ -106,47 +106,49 @@ function* listenerProblems(
     return
   }
   if (listener.port === SIDECAR_PORTS.ready) {
-    const message = `port ${listener.port} is the one at which gateways say that they are ready`
+    const message = `port ${listener.port} is reserved for the gateway's readiness probe`
     yield condition('Accepted', false, 'PortUnavailable', message)
   }
   const [field] =
     known?.tls === false && tls !== undefined ? [`tls with ${protocol}`] : unsupportedListenerFields(listener).rejected
   if (field !== undefined) yield unsupported('UnsupportedValue', field)
   const refs = secretsOf(listener)
-  if (known?.tls && refs.length === 0) yield invalidCertificate('it has no certificate in tls.certificateRefs')
+  if (known?.tls && refs.length === 0) yield invalidCertificate('tls.certificateRefs is empty')
   for (const ref of refs) {
     const refusal = refusalOfSecret(gateway, ref, objects)
     if (refusal) yield refusal
     else if (!objects.hasCertificate(ref.name)) {
-      yield invalidCertificate(`there is no Secret "${objects.namespace}/${ref.name}" with tls.crt and tls.key`)
+      yield invalidCertificate(`Secret "${objects.namespace}/${ref.name}" does not exist or lacks tls.crt and tls.key`)
     }
   }
 }
 
 const invalidCertificate = (message: string) => condition('ResolvedRefs', false, 'InvalidCertificateRef', message)
 
-/** Why a gateway may not have a Secret, whether it is there or not. */
+/** Returns the reason why a gateway may not use a Secret, regardless of whether the Secret exists. */
 function refusalOfSecret(
   { metadata: { namespace: own = '' } }: Gateway,
   { group = '', kind = 'Secret', name, namespace: named = own }: ObjectReference,
   { namespace, grants }: CertificateObjects,
 ): Condition | undefined {
-  if (group !== '' || kind !== 'Secret') return invalidCertificate(`a certificate is in a Secret, not in a "${kind}"`)
+  if (group !== '' || kind !== 'Secret')
+    return invalidCertificate(`a certificate must be in a Secret, not in a "${kind}"`)
   if (!isGranted(grants, { kind: 'Gateway', namespace: own }, { kind, name, namespace: named })) {
-    const message = `no ReferenceGrant lets it name Secret "${named}/${name}"`
+    const message = `no ReferenceGrant permits the reference to Secret "${named}/${name}"`
     return condition('ResolvedRefs', false, 'RefNotPermitted', message)
   }
   if (named === namespace) return undefined
   return invalidCertificate(
-    `gateways run in namespace "${namespace}" and have the Secrets of that one: put "${name}" there`,
+    `gateways run in namespace "${namespace}" and can only mount its Secrets: create "${name}" there`,
   )
 }
 
 const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
 
 /**
- * The served listener that would receive the requests for the hostname of one that is not served. The latter then stays in the config
- * entry without routes, so that its requests get a 404 rather than the routes of other namespaces.
+ * For a listener that is not served, returns the served listener that would receive requests for its hostname. In that
+ * case the unserved listener stays in the config entry without routes, so that its requests get a 404 instead of
+ * matching another namespace's routes.
  */
 export function fallbackOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
   const { port, hostname } = plan.listener
@@ -156,7 +158,7 @@ export function fallbackOf(plan: ListenerPlan, all: readonly ListenerPlan[]): Ga
   return served.find((each) => PROTOCOLS.get(each.protocol)?.entry === 'http' && covers(each.hostname ?? '', hostname))
 }
 
-/** The field `Listeners` of the config entry. */
+/** Builds the `Listeners` field of the config entry. */
 export function entryListeners(all: readonly ListenerPlan[]): readonly object[] {
   const hosts = new Set<string>()
   return all.flatMap((plan) => {

@@ -1,5 +1,5 @@
 /**
- * The objects of the Kubernetes Gateway API, as far as they are read, and what is said of them in their status.
+ * Types for the Gateway API fields that the controller reads, and for the status conditions that it writes.
  *
  * Source: the reference of the Gateway API, https://gateway-api.sigs.k8s.io/reference/spec/
  */
@@ -13,11 +13,11 @@ const resource = (plural: string, kind: string, version = 'v1', namespaced = tru
 export const GATEWAY_CLASSES = resource('gatewayclasses', 'GatewayClass', 'v1', false)
 export const GATEWAYS = resource('gateways', 'Gateway')
 export const HTTP_ROUTES = resource('httproutes', 'HTTPRoute')
-/** A cluster may not know them: they are in the experimental part of the Gateway API. */
+/** The CRD may not be installed: it is in the Gateway API's experimental channel. */
 export const TCP_ROUTES = resource('tcproutes', 'TCPRoute', 'v1alpha2')
 export const REFERENCE_GRANTS = resource('referencegrants', 'ReferenceGrant', 'v1beta1')
 
-/** Names another object; without a namespace one beside the object that names it. */
+/** A reference to another object. The namespace defaults to that of the referring object. */
 export interface ObjectReference {
   readonly group?: string
   readonly kind?: string
@@ -63,13 +63,13 @@ export const condition = (type: string, status: boolean, reason: string, message
   ...{ type, status: status ? 'True' : 'False', reason, message },
 })
 
-/** The type of the condition that names the fields of an accepted object that have no effect. It is absent if there are none. */
+/** Type of the condition that lists an accepted object's ignored fields. The condition is omitted if there are none. */
 export const FIELDS_SUPPORTED = 'consul.hashicorp.com/FieldsSupported'
 
 export const ignoredConditions = (fields: readonly string[]): readonly Condition[] =>
   fields.length === 0
     ? []
-    : [condition(FIELDS_SUPPORTED, false, 'FieldsIgnored', `no effect: ${fields.slice(0, 8).join(', ')}`)]
+    : [condition(FIELDS_SUPPORTED, false, 'FieldsIgnored', `ignored fields: ${fields.slice(0, 8).join(', ')}`)]
 
 export type RouteKind = 'HTTPRoute' | 'TCPRoute'
 
@@ -155,7 +155,7 @@ export interface Route extends KubeObject {
   readonly status?: { readonly parents?: readonly ParentStatus[] }
 }
 
-/** Lets objects of one namespace name those of its own. */
+/** Permits objects in other namespaces to reference objects in its namespace. */
 export interface ReferenceGrant extends KubeObject {
   readonly spec: {
     readonly from: readonly { readonly group: string; readonly kind: string; readonly namespace: string }[]
@@ -165,7 +165,7 @@ export interface ReferenceGrant extends KubeObject {
 
 export type LabelsOf = (namespace: string) => Readonly<Record<string, string>>
 
-/** Whether a selector takes an object with these labels. An operator that is not known takes none. */
+/** Whether a label selector matches these labels. An unknown operator matches nothing. */
 export function selects(
   { matchLabels = {}, matchExpressions = [] }: LabelSelector,
   labels: Readonly<Record<string, string>>,
@@ -182,7 +182,7 @@ export function selects(
   )
 }
 
-/** Whether an object may name one of another namespace. */
+/** Whether a reference is permitted: it stays within one namespace, or a ReferenceGrant allows it. */
 export function isGranted(
   grants: readonly ReferenceGrant[],
   from: { readonly kind: string; readonly namespace: string },

@@ -1,8 +1,8 @@
 /**
- * Gateways and routes of Kubernetes → the config entries that they stand for, and what their status says. Pure.
+ * Translates Gateway API Gateways and routes to config entries and status conditions. No I/O.
  *
- * A gateway has the name of its object, by which intentions know it; of several with one name the oldest has it. Routes are called
- * `namespace.name`: many namespaces have one of the same name.
+ * A gateway is named after its Gateway object, and intentions refer to it by that name; if several Gateways share a
+ * name, the oldest wins. Route entries are named `namespace.name`, because route names repeat across namespaces.
  */
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
@@ -39,20 +39,20 @@ import {
   unsupportedRouteFields,
 } from './supported-fields.ts'
 
-/** Marks the entries that are made here, in their Meta. */
+/** Meta key that marks entries generated from the Gateway API. */
 export const GATEWAY_API_META = 'hanse/gateway-api'
-/** Where the pods of a gateway have the Secrets with certificates, each in a folder of its name. */
+/** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
 export const CERTIFICATES = '/consul/certificates'
 
-/** All that there is. */
+/** All inputs of the plan. */
 export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly datacenter: string
-  /** Those of our class. */
+  /** The Gateways of this release's GatewayClass. */
   readonly gateways: readonly Gateway[]
   readonly httpRoutes: readonly Route[]
   readonly tcpRoutes: readonly Route[]
   readonly labelsOf: LabelsOf
-  /** Why there cannot be such a gateway; undefined where there can. */
+  /** Returns the reason to reject a Gateway, if any. */
   readonly refusalOf: (gateway: Gateway) => string | undefined
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
   readonly foreignEntries?: ReadonlySet<string>
@@ -67,20 +67,20 @@ export const entryKey = (kind: string, name: string): string => `${kind}/${foldC
 export interface GatewayPlan {
   readonly gateway: Gateway
   readonly name: string
-  /** Why there is no such gateway; undefined where there is one. */
+  /** Why the Gateway is rejected; undefined if it is accepted. */
   readonly problem: string | undefined
   /** The reason of the condition `Accepted` that reports the problem. */
   readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
   /** The fields that have no effect. */
   readonly ignored: readonly string[]
-  /** Undefined with a problem. */
+  /** Undefined if the Gateway is rejected. */
   readonly entry: ConfigEntry | undefined
   readonly listeners: readonly ListenerPlan[]
-  /** Secrets with the certificates that it shows, and with those that it will show when they are there. */
+  /** Names of the certificate Secrets to mount, including those that do not exist yet. */
   readonly secrets: readonly string[]
 }
 
-/** A parent of a route that is a gateway of ours, and what is said of the route there. */
+/** A route's parentRef to one of this controller's Gateways, with the route's conditions for that parent. */
 export interface ParentPlan {
   readonly parentRef: ParentReference
   readonly conditions: readonly Condition[]
@@ -101,16 +101,17 @@ export interface GatewayApiPlan {
 export const accepted = (): Condition => condition('Accepted', true, 'Accepted')
 const resolved = (): Condition => condition('ResolvedRefs', true, 'ResolvedRefs')
 
-/** Says what all objects together mean. */
+/** Computes the config entries and statuses for all Gateways and routes. */
 export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
   const owners = new Set<string>()
   const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
     const { name } = gateway.metadata
     const isTaken = owners.has(name)
     const refusal = objects.refusalOf(gateway)
-    // Who may not have a gateway keeps nobody else from having one of that name.
+    // A rejected Gateway does not reserve its name.
     if (refusal === undefined) owners.add(name)
-    const problem = refusal ?? (isTaken ? `an older Gateway of another namespace is called "${name}"` : undefined)
+    const problem =
+      refusal ?? (isTaken ? `an older Gateway in another namespace is already named "${name}"` : undefined)
     return gatewayPlan(gateway, problem, objects)
   })
   const resolve = backendResolver(objects)
@@ -159,8 +160,8 @@ function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: Gat
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
   try {
-    // Routes bind to a gateway by name, whoever wrote its entry. One that runs is kept: its entry may be that of the same Gateway in
-    // another cluster, or an operator may have taken it over.
+    // Routes bind to a gateway by name, regardless of who wrote its entry. A running gateway is not rejected: the entry
+    // may come from the same Gateway in another cluster, or an operator may have taken it over.
     if (objects.isRunning?.(name) !== true) rejectTaken('api-gateway', name, objects)
     else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
       ignored.unshift('spec.listeners (an operator or another cluster wrote the config entry of this name)')
@@ -189,7 +190,10 @@ function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects:
   return made
 }
 
-/** The last check of each object's entry: all routes are planned again at every change, and compiling patterns is costly. */
+/**
+ * Memoizes the check of each object's entry: all routes are replanned on every change, and compiling regexes is
+ * expensive.
+ */
 const envoyChecks = new WeakMap<Gateway | Route, { readonly hash: bigint; readonly problem: string | undefined }>()
 
 /** @throws ENTRY_TAKEN */
@@ -199,8 +203,8 @@ function rejectTaken(kind: string, name: string, { foreignEntries }: GatewayApiO
 }
 
 /**
- * Checks that Envoy accepts the entry of a Gateway or route: all routes of a port are one RouteConfiguration, which Envoy accepts or
- * rejects as a whole.
+ * Checks that Envoy would accept the entry of a Gateway or route. All routes on a port form one RouteConfiguration, so
+ * one bad route would make Envoy NACK them all.
  *
  * @throws the problem as an Error
  */
@@ -223,7 +227,7 @@ const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEnt
 
 interface PlannedRoute {
   readonly plan: RoutePlan
-  /** Undefined where no listener has it. */
+  /** Undefined if the route is not attached to any listener. */
   readonly entry: ConfigEntry | undefined
 }
 
@@ -280,7 +284,7 @@ function planRoute(
   return { plan: { kind, route, parents: told }, entry: made }
 }
 
-/** The listeners of a gateway that a route may have, or why there is none. */
+/** Returns the Gateway listeners that a route can attach to, or the reason why there are none. */
 function listenersFor(
   kind: RouteKind,
   { metadata, spec }: Route,
@@ -292,7 +296,7 @@ function listenersFor(
     listeners: [],
     refusal: condition('Accepted', false, reason, message),
   })
-  if (problem !== undefined) return none('NoMatchingParent', `there is no such gateway: ${problem}`)
+  if (problem !== undefined) return none('NoMatchingParent', `the Gateway is not accepted: ${problem}`)
   const named = listeners.filter(
     ({ listener }) => (sectionName ?? listener.name) === listener.name && (port ?? listener.port) === listener.port,
   )
@@ -304,14 +308,17 @@ function listenersFor(
     return kinds.includes(kind) && (isIn || (from === 'Same' && namespace === gateway.metadata.namespace))
   })
   if (open.length === 0) {
-    return none('NotAllowedByListeners', `no listener takes a ${kind} of namespace "${namespace}": see allowedRoutes`)
+    return none(
+      'NotAllowedByListeners',
+      `no listener allows a ${kind} from namespace "${namespace}": see allowedRoutes`,
+    )
   }
   const hosts = spec.hostnames ?? []
   const fitting = open.filter(
     ({ listener: { hostname = '' } }) => hosts.length === 0 || hosts.some((host) => overlap(hostname, host)),
   )
   if (fitting.length > 0) return { listeners: fitting, refusal: undefined }
-  return none('NoMatchingListenerHostname', 'no listener is for one of its hostnames')
+  return none('NoMatchingListenerHostname', "no listener matches any of the route's hostnames")
 }
 
 const overlap = (one: string, other: string): boolean => covers(one, other) || covers(other, one)

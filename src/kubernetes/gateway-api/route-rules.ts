@@ -1,13 +1,14 @@
 /**
- * The rules of an HTTPRoute → those of the config entry `http-route`. Pure.
+ * Translates HTTPRoute rules to the rules of an `http-route` config entry. No I/O.
  *
- * A route that asks for something else than the entry has is refused as a whole: half of it would send requests where nobody wants them.
+ * A route that uses an unsupported feature is rejected as a whole, because applying only part of it could misroute
+ * requests.
  */
 import type { Backend, RequestMatch, RouteFilter, RouteRule } from './objects.ts'
 
-/** What a route asks for that there is not, or that it may not have. */
+/** A route uses an unsupported feature or a reference that is not permitted. */
 export class RouteProblem extends Error {
-  /** The condition that says so, and its reason there. */
+  /** The type and reason of the condition that reports the problem. */
   readonly type: 'Accepted' | 'ResolvedRefs'
   readonly reason: string
 
@@ -21,11 +22,11 @@ export class RouteProblem extends Error {
 export const unsupported = (what: string): RouteProblem =>
   new RouteProblem('Accepted', 'UnsupportedValue', `${what} is not supported`)
 
-/** A negative timeout switches it off; zero would mean the default. */
+/** A negative timeout disables the timeout; zero would select the default. */
 const NO_TIMEOUT = '-1s'
 const ZERO_DURATION = /^(?:0+(?:ms|[hms]))+$/
 
-/** @param serviceOf - the service of the mesh that a backend stands for; it throws where the route may not have it */
+/** @param serviceOf - resolves a backend to its mesh service; throws if the route may not use it */
 export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Backend) => string): readonly object[] {
   return rules.flatMap(({ matches = [{}], filters = [], backendRefs = [], timeouts, retry }) => {
     const prefix = newPrefix(filters)
@@ -36,7 +37,7 @@ export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Bac
         ...filtersOf(backend.filters ?? []),
       }))
     const conditions = matches.flatMap((match) => conditionsOf(match, prefix))
-    // One rule writes all of its paths anew in the same way.
+    // An entry rule has a single path rewrite, so group the matches by their rewrite.
     return [...Map.groupBy(conditions, ({ path }) => path)].map(([path, together]) => ({
       ...filtersOf(filters, { timeouts, retry }, path),
       Matches: together.map(({ match }) => match),
@@ -45,7 +46,7 @@ export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Bac
   })
 }
 
-/** Requests that are meant, and what is put in the place of the path that they are known by; undefined: it stays. */
+/** A request match and the replacement for its matched path; undefined means no rewrite. */
 interface Conditions {
   readonly match: object
   readonly path: string | undefined
@@ -69,7 +70,7 @@ function valueMatch(type = 'Exact'): string {
   throw unsupported(`match type "${type}"`)
 }
 
-/** A prefix stands for whole parts of a path: "/shop" is for "/shop/cart" and not for "/shopping". */
+/** PathPrefix matches whole path segments: "/shop" matches "/shop/cart" but not "/shopping". */
 function pathsOf({ type = 'PathPrefix', value = '/' }: NonNullable<RequestMatch['path']>, prefix: string | undefined) {
   if (type === 'PathPrefix') {
     const parts = value.replace(/\/+$/, '')
@@ -82,7 +83,7 @@ function pathsOf({ type = 'PathPrefix', value = '/' }: NonNullable<RequestMatch[
   throw unsupported(`path match type "${type}"`)
 }
 
-/** What is put in the place of a prefix; undefined where it stays. */
+/** Returns the replacement prefix of a URLRewrite filter, if any. */
 function newPrefix(filters: readonly RouteFilter[]): string | undefined {
   const { hostname, path } = filters.find(({ type }) => type === 'URLRewrite')?.urlRewrite ?? {}
   if (hostname !== undefined) throw unsupported('urlRewrite.hostname')
@@ -96,7 +97,7 @@ interface RuleSettings {
   readonly retry?: RouteRule['retry']
 }
 
-/** @param path - as newPrefix() says it */
+/** @param path - the path rewrite, derived from newPrefix() */
 function filtersOf(
   filters: readonly RouteFilter[],
   { timeouts: { request, backendRequest } = {}, retry }: RuleSettings = {},

@@ -1,5 +1,5 @@
 /**
- * What the status of gateways and routes is to say, so that Kubernetes' own tools show whether they work. Pure.
+ * Computes the status of Gateways and routes, so that standard Kubernetes tools show whether they work. No I/O.
  *
  * Source: the reference of the Gateway API, its standard conditions and their reasons.
  */
@@ -9,17 +9,16 @@ import type { ListenerPlan } from './listeners.ts'
 import { type Condition, condition, GATEWAY_GROUP, ignoredConditions, type ParentStatus } from './objects.ts'
 import { accepted, type GatewayPlan, type RoutePlan } from './plan.ts'
 
-/** Names this program in GatewayClasses, as those for Consul do. */
+/** The `controllerName` in GatewayClasses; the same as Consul's. */
 export const CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
 
-/** What a condition is now, and since when. */
+/** The time and object generation at which conditions are observed. */
 export interface Moment {
   readonly now: string
-  /** Of the object that was looked at. */
   readonly generation: number
 }
 
-/** Conditions with their times: one that says the same as before keeps its own. */
+/** Adds timestamps to conditions. A condition whose status is unchanged retains its `lastTransitionTime`. */
 export function timed(
   conditions: readonly Condition[],
   before: readonly Condition[] | undefined,
@@ -39,8 +38,8 @@ interface GatewayStatus {
 }
 
 /**
- * @param service - of the gateway, which has its address
- * @param isReady - whether one of its pods takes calls
+ * @param service - the gateway's Service, which provides its address
+ * @param isReady - whether any of the gateway's pods is ready
  */
 export function gatewayStatus(
   gatewayPlan: GatewayPlan,
@@ -120,7 +119,7 @@ export function addressesOf(
   )
 }
 
-/** What a route's parents say, those of other controllers among them; undefined where it says so already. */
+/** Returns a route's `status.parents`, preserving other controllers' entries; undefined if nothing has changed. */
 export function routeStatus({ route, parents }: RoutePlan, now: string): readonly ParentStatus[] | undefined {
   const before = route.status?.parents ?? []
   const moment = { now, generation: route.metadata.generation ?? 0 }

@@ -1,18 +1,19 @@
 /**
- * The fields of Gateways and routes that the controller implements. Pure.
+ * Allowlist of the Gateway and route fields that the controller implements. No I/O.
  *
- * An object with a field that restricts access and is not implemented is not accepted. A field that is not listed here counts as one:
- * newer versions of the Gateway API add more. Fields that restrict nothing are ignored, and the status names them.
+ * An object is rejected if it sets an unimplemented field that restricts access. Unlisted fields are treated the same
+ * way (fail closed), since newer Gateway API versions add more. Fields that restrict nothing are ignored and reported
+ * in the status.
  */
 import { networksOf } from '#base'
 import type { Gateway, GatewayListener, Route } from './objects.ts'
 
-/** `true`: anything below the field is implemented, or is checked where it is read. */
+/** `true` means that everything below the field is implemented, or is validated where it is read. */
 interface Fields {
   readonly [name: string]: Fields | true | 'ignored'
 }
 
-/** The paths of the fields that are set and not implemented. */
+/** Paths of the fields that are set but not implemented. */
 export interface UnsupportedFields {
   readonly rejected: string[]
   readonly ignored: string[]
@@ -26,7 +27,7 @@ const GATEWAY: Fields = {
   // Ignoring the last two attaches fewer listeners and routes, never more.
   ...fields('gatewayClassName', 'listeners', 'addresses', 'allowedListeners', 'defaultScope'),
   infrastructure: { labels: 'ignored', annotations: true },
-  // Backends are called with the gateway's certificate of the mesh.
+  // Connections to backends use the gateway's mesh certificate.
   backendTLS: 'ignored',
   tls: { backend: 'ignored' },
 }
@@ -68,7 +69,10 @@ const ROUTES = {
   TCPRoute: { ...ROUTE, rules: { name: true, backendRefs: BACKEND } },
 } as const satisfies Readonly<Record<string, Fields>>
 
-/** The items of a list have the fields that are listed for the list. */
+/**
+ * Walks a value and collects the fields that are not in the allowlist. Array items are checked against the array's
+ * allowlist.
+ */
 function unlisted(
   value: unknown,
   listed: Fields,
@@ -88,7 +92,7 @@ function unlisted(
   return found
 }
 
-/** The keys of annotations and TLS options are free text, so only their words tell whether they restrict access. */
+/** Annotation and TLS option keys are free-form, so only keywords can indicate that they restrict access. */
 const RESTRICTING_WORDS =
   /internal|intranet|inner|private|subnet|cidr|source-?range|allow|deny|(?:white|black|block)-?list|\bacl|firewall|waf|security|address-?pool|ip-?pool|-ips?\b|balancerips|auth|mtls|mutual|client-?(?:ca|cert)|verif|validat|trust|cipher|(?:min|max|tls|ssl).?version|(?:ssl|tls).*policy/i
 
@@ -135,8 +139,8 @@ const isPrivate = networksOf([
 ])
 
 /**
- * Whether a Gateway requests an address that may be private and that its Service does not have. The address that it gets instead is
- * public by default.
+ * Whether a Gateway requests a possibly private address that its Service does not have. The address it would get
+ * instead is public by default.
  */
 export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string[]): boolean =>
   (spec.addresses ?? []).some(({ type = 'IPAddress', value = '' }) => {
@@ -145,8 +149,9 @@ export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string
   })
 
 /**
- * Annotations that make a cloud load balancer internal or limit its clients, with the values that do. Only these are copied to a
- * gateway's Service: it is in the release's namespace, where other annotations could claim DNS names, certificates or addresses.
+ * Annotations, with their allowed values, that make a cloud load balancer internal or restrict its clients. Only these
+ * are copied to a gateway's Service: it is in the release's namespace, where other annotations could claim DNS names,
+ * certificates or addresses.
  */
 const SERVICE_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
   ['service.beta.kubernetes.io/aws-load-balancer-internal', /^true$/],

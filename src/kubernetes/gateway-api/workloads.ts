@@ -1,22 +1,21 @@
 /**
- * What runs a gateway of the Gateway API: a Deployment, a Service and a ServiceAccount, made of the manifests that the chart has for all
- * of them. Pure.
+ * Builds the Deployment, Service and ServiceAccount of a Gateway API gateway from the chart's templates. No I/O.
  */
 import { hash } from 'node:crypto'
 import type { KubeObject } from '../api/kube-api.ts'
 import { CERTIFICATES, type GatewayPlan } from './plan.ts'
 import { serviceAnnotations } from './supported-fields.ts'
 
-/** Stands in the manifests for the name of the gateway. */
+/** Placeholder for the gateway's name in the templates. */
 const PLACEHOLDER = 'GATEWAY-NAME'
-/** Says what an object was made as, so that a look at it tells whether anything is to be done. */
+/** Annotation with a hash of the desired object, used to detect whether an update is needed. */
 export const CONTENT = 'hanse/content'
 
 interface Manifest extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
 }
 
-/** A Deployment, as far as it is changed here. */
+/** The Deployment fields that are modified here. */
 interface Workload extends KubeObject {
   readonly spec: {
     readonly template: {
@@ -32,7 +31,10 @@ interface Workload extends KubeObject {
 export const isWorkloadOf = (release: string, { metadata: { labels, annotations } }: KubeObject): boolean =>
   labels?.['component'] === 'api-gateway' && labels['release'] === release && annotations?.[CONTENT] !== undefined
 
-/** The ports of a gateway, each once. One whose certificate is missing stays: the Service must not lose its address. */
+/**
+ * The gateway's distinct ports. A listener whose certificate is missing still counts, so that the Service does not lose
+ * its address.
+ */
 export const portsOf = ({ listeners }: GatewayPlan): readonly number[] => [
   ...new Set(
     listeners.flatMap(({ listener, problems }) =>
@@ -42,10 +44,10 @@ export const portsOf = ({ listeners }: GatewayPlan): readonly number[] => [
 ]
 
 /**
- * The objects of one gateway.
+ * Returns the Kubernetes objects of one gateway.
  *
- * @param manifests - as the chart renders them, with a placeholder for the name
- * @param owner - with which Kubernetes deletes them
+ * @param manifests - the chart's templates, with a placeholder for the name
+ * @param owner - owner reference for garbage collection
  */
 export function workloadsOf(manifests: readonly unknown[], plan: GatewayPlan, owner: object): readonly KubeObject[] {
   const text = JSON.stringify(manifests).replaceAll(PLACEHOLDER, plan.name)
@@ -77,7 +79,7 @@ function withSpec(object: Manifest, plan: GatewayPlan): KubeObject {
   return object.kind === 'Deployment' ? withCertificates(object as Workload, plan) : object
 }
 
-/** Keys of certificates are nowhere but in their Secrets, and in the pods that show them. */
+/** Mounts the certificate Secrets, so that private keys exist only in the Secrets and in the pods that serve them. */
 function withCertificates(deployment: Workload, { secrets }: GatewayPlan): KubeObject {
   const { spec } = deployment.spec.template
   const names = secrets.map((secretName, index) => ({ name: `certificate-${index}`, secretName }))

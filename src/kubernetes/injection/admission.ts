@@ -1,5 +1,5 @@
 /**
- * Answers Kubernetes about a pod that is written: as it is, with what the mesh adds, or not at all, with the reason.
+ * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
 import { HanseError, messageOf } from '#base'
 import { Annotations, warningsAbout } from './annotations.ts'
@@ -9,32 +9,35 @@ import { isInjected, podOptions } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 import { checkUsers } from './proxy-user.ts'
 
-/** What the answers depend on besides the pod. */
+/** The inputs of pod admission other than the pod. */
 export interface InjectionContext {
   readonly settings: InjectionSettings
-  /** How pods reach the servers. @throws what keeps that from being known: then no pod is let in that should be in the mesh */
+  /**
+   * Returns how pods reach the servers.
+   * @throws if that is not known yet, in which case pods that need injection are rejected
+   */
   readonly servers: () => ServersForPods
-  /** The labels of a namespace; none where it is not known. */
+  /** The labels of a namespace; empty if it is unknown. */
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>
 }
 
-/** The part of an answer that says what becomes of an object. */
+/** The `response` of an AdmissionReview, without its UID. */
 export interface AdmissionAnswer {
   readonly allowed: boolean
   readonly status?: { readonly code: number; readonly message: string }
   readonly patchType?: 'JSONPatch'
   /** JSON in base64. */
   readonly patch?: string
-  /** Shown to who writes the object. */
+  /** Shown to the user who submitted the object. */
   readonly warnings?: readonly string[]
 }
 
-/** Says what becomes of a pod. */
+/** Decides whether to allow, inject or reject a pod. */
 export function admitPod(pod: InjectablePod, namespace: string, context: InjectionContext): AdmissionAnswer {
   const { settings, servers, labelsOf } = context
   try {
     if (!isInjected(pod, namespace, settings)) {
-      // The API server sends an injected pod again when a later webhook has changed it.
+      // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
       checkUsers(pod)
       return { allowed: true }
     }
@@ -48,7 +51,7 @@ export function admitPod(pod: InjectablePod, namespace: string, context: Injecti
   }
 }
 
-/** Decides on the ephemeral containers that are added to a pod. Those that it has already cannot be removed, and are not checked. */
+/** Validates ephemeral containers being added to a pod. Existing ones cannot be removed, so they are not checked. */
 export function admitEphemeralContainers(
   pod: InjectablePod,
   before: InjectablePod | null | undefined,
@@ -63,8 +66,8 @@ export function admitEphemeralContainers(
 }
 
 /**
- * Whether a pod of the release's own namespace is left as it is. `connectInject.default` does not apply there, and the release's
- * own pods are never injected.
+ * Whether a pod in the release's own namespace is exempt from injection. `connectInject.default` does not apply there,
+ * and the release's own pods are never injected.
  */
 export const isExemptInReleaseNamespace = ({ metadata }: InjectablePod): boolean =>
   metadata.labels?.['app'] === 'consul' || new Annotations(metadata.annotations).text('connect-inject') === ''
@@ -74,7 +77,7 @@ function rejection(error: unknown): AdmissionAnswer {
   return { allowed: false, status: { code, message: messageOf(error) } }
 }
 
-/** The parts of a pod that injection makes anew. */
+/** Builds the JSON Patch for the pod fields that injection replaces. */
 function changes(before: InjectablePod, after: InjectablePod): readonly object[] {
   const parts = [
     ['/metadata/annotations', before.metadata.annotations, after.metadata.annotations],

@@ -1,6 +1,6 @@
 /**
- * The annotations by which people say what a pod is in the mesh. Each is read with the form that it must have, so that a wrong one is
- * refused when the pod is written, with its name and the right form.
+ * Parses the `consul.hashicorp.com/` pod annotations. Each is validated on read, so an invalid one fails admission with
+ * its name and the expected format.
  *
  * Source: Consul's documentation of Kubernetes annotations and labels.
  */
@@ -8,7 +8,7 @@ import { kubernetesError } from '../errors.ts'
 
 const PREFIX = 'consul.hashicorp.com/'
 
-/** Names of annotations and labels that this program writes itself. */
+/** Keys of the annotations and labels that the injector writes. */
 export const MARKS = {
   status: `${PREFIX}connect-inject-status`,
   managedBy: `${PREFIX}connect-inject-managed-by`,
@@ -18,25 +18,25 @@ export const MARKS = {
   exposedPaths: `${PREFIX}exposed-paths`,
 } as const
 
-/** The value of the mark that says who keeps a pod in the catalog; dashboards select pods by it. */
+/** Value of the managed-by label. Dashboards select pods by it. */
 export const MANAGER = 'consul-k8s-endpoints-controller'
 export const INJECTED = 'injected'
-/** Selects the pods that were injected, by their labels. */
+/** Label selector for injected pods. */
 export const INJECTED_PODS = `${MARKS.status}=${INJECTED}`
 
-/** Annotations that Consul takes and that change nothing here, with what does. */
-const ALWAYS_THERE = "a pod's proxy begins before its programs and ends after them"
-const READY_TOGETHER = 'a pod is ready only while its proxy is'
-const METRICS_OPEN = 'metrics are shown without TLS'
+/** Consul annotations that have no effect in Hanse, each with an explanation. */
+const ALWAYS_THERE = 'the sidecar always starts before the application containers and stops after them'
+const READY_TOGETHER = 'a pod is only ready while its sidecar is ready'
+const METRICS_OPEN = 'metrics are served without TLS'
 const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
-  'connect-service-default-port': 'callers name the port',
-  'consul-dns': '"hanse k8s dns" lets all pods use the names of the mesh',
-  'consul-sidecar-access-log-enabled': 'access logs are turned on in the ProxyDefaults resource',
+  'connect-service-default-port': 'callers specify the port',
+  'consul-dns': '"hanse k8s dns" enables mesh DNS names for all pods',
+  'consul-sidecar-access-log-enabled': 'enable access logs in the ProxyDefaults resource',
   'prometheus-ca-file': METRICS_OPEN,
   'prometheus-ca-path': METRICS_OPEN,
   'prometheus-cert-file': METRICS_OPEN,
   'prometheus-key-file': METRICS_OPEN,
-  'proxy-config-map': 'settings of proxies are in the resources ProxyDefaults and ServiceDefaults',
+  'proxy-config-map': 'configure proxies with the ProxyDefaults and ServiceDefaults resources',
   'sidecar-proxy-lifecycle-graceful-port': ALWAYS_THERE,
   'sidecar-proxy-lifecycle-graceful-shutdown-path': ALWAYS_THERE,
   'sidecar-proxy-lifecycle-graceful-startup-path': ALWAYS_THERE,
@@ -47,7 +47,7 @@ const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   'use-proxy-health-check': READY_TOGETHER,
 }
 
-/** What to tell whoever wrote annotations that change nothing. */
+/** Returns a warning for each annotation that has no effect. */
 export const warningsAbout = (annotations: Readonly<Record<string, string>> | undefined): readonly string[] =>
   Object.entries(WITHOUT_EFFECT).flatMap(([name, instead]) => {
     const value = annotations?.[PREFIX + name] ?? ''
@@ -56,10 +56,10 @@ export const warningsAbout = (annotations: Readonly<Record<string, string>> | un
 
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
-/** A quantity of Kubernetes, such as `100m` or `64Mi`. */
+/** A Kubernetes quantity, such as `100m` or `64Mi`. */
 const QUANTITY = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+|[EPTGMk]i?|Ki|[num])?$/
 
-/** The annotations of one object, read one by one. */
+/** Typed accessors for an object's annotations. */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>
 
@@ -67,7 +67,10 @@ export class Annotations {
     this.#values = values ?? {}
   }
 
-  /** Empty where it is not there. @param name - without the prefix */
+  /**
+   * Returns the trimmed value; empty if the annotation is absent.
+   * @param name - without the prefix
+   */
   text(name: string): string {
     return (this.#values[PREFIX + name] ?? '').trim()
   }
@@ -90,17 +93,20 @@ export class Annotations {
     return number
   }
 
-  /** What stands between commas, without what is empty. */
+  /** Splits a comma-separated list, dropping empty items. */
   words(name: string): readonly string[] {
     return this.text(name)
       .split(',')
       .flatMap((word) => (word.trim() === '' ? [] : [word.trim()]))
   }
 
-  /** Numbers between commas. @throws ANNOTATION_INVALID */
+  /**
+   * Parses a comma-separated list of numbers.
+   * @throws ANNOTATION_INVALID
+   */
   numbers(name: string, what: string): readonly number[] {
     return this.words(name).map((word) => {
-      if (!/^\d{1,10}$/.test(word)) throw wrong(name, word, `${what} with commas between`)
+      if (!/^\d{1,10}$/.test(word)) throw wrong(name, word, `a comma-separated list of ${what}`)
       return Number(word)
     })
   }
@@ -129,7 +135,7 @@ export class Annotations {
     return parsed
   }
 
-  /** The annotations that begin with a text, by what follows it. */
+  /** Returns the annotations whose names start with `name`, keyed by the rest of the name. */
   group(name: string): Readonly<Record<string, string>> {
     const prefix = PREFIX + name
     return Object.fromEntries(
@@ -140,6 +146,9 @@ export class Annotations {
   }
 }
 
-/** The error about an annotation. @param form - what it must be */
+/**
+ * Creates the error for an invalid annotation.
+ * @param form - the expected format
+ */
 export const wrong = (name: string, value: string, form: string): Error =>
   kubernetesError('ANNOTATION_INVALID', { name: PREFIX + name, value, form })

@@ -1,9 +1,8 @@
 /**
- * A pod with what makes it a member of the mesh: a container that prepares it, Envoy beside its programs, and marks by which others
- * find it. Pure.
+ * Sidecar injection: adds the init container, the Envoy sidecar, and the labels and annotations to a pod. No I/O.
  *
- * Envoy is an init container that keeps running: it is there before the programs begin, stays until they have ended, and does
- * not keep a Job from ending. Programs see nothing of the volume that holds the pod's token.
+ * Envoy runs as a native sidecar (a restartable init container): it starts before the application, stops after it, and
+ * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
 import { Annotations, INJECTED, MANAGER, MARKS } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
@@ -11,22 +10,22 @@ import type { ExposedPath, PodOptions, PodService } from './pod-options.ts'
 import { type Container, type InjectablePod, keepsRunning, type Probe } from './pods.ts'
 import { upstreamVariables } from './upstream-annotation.ts'
 
-/** Ports of a pod's sidecars; a second service has the next one of each. */
+/** Ports of a pod's first sidecar. Each additional service increments them by one. */
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
-/** Envoy's user, whose connections are not redirected. */
+/** Envoy's UID, whose connections are not redirected. */
 export const PROXY_USER = 5995
-/** The user of the init container where it needs no privileges. */
+/** UID of the init container when it needs no privileges. */
 const INIT_USER = 5996
-/** The container that prepares a pod. */
+/** Name of the init container. */
 export const INIT_CONTAINER = 'consul-connect-inject-init'
 const VOLUME = 'consul-connect-inject-data'
 const FOLDER = '/consul/connect-inject'
-/** What the pod logs in with: a token of its own, because many pods are given none for Kubernetes. */
+/** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
 const LOGIN = { name: 'consul-connect-inject-login', mountPath: '/consul/login', readOnly: true }
 const LOGIN_SECONDS = 3_600
-/** Where the tokens of further services are, beside the pod's own. */
+/** File name of an additional service's token, next to the pod's own. */
 const tokenFile = (index: number): string => `service-${index}`
-/** Namespaces with the strictest standard of Kubernetes take no pod without it. */
+/** Required in namespaces that enforce the restricted Pod Security Standard. */
 const SECCOMP = { seccompProfile: { type: 'RuntimeDefault' } } as const
 
 /** How the servers are reached from a pod. */
@@ -35,11 +34,11 @@ export interface ServersForPods {
   readonly grpcAddress: string
   /** Empty without TLS. */
   readonly caPem: string
-  /** The auth method that pods log in with; empty without access control. */
+  /** The auth method that pods log in with; empty without ACLs. */
   readonly authMethod: string
 }
 
-/** The pod as Kubernetes is to store it. */
+/** Returns the pod with the sidecar injected. */
 export function injectedPod(
   pod: InjectablePod,
   options: PodOptions,
@@ -66,10 +65,10 @@ export function injectedPod(
       ...spec,
       containers: [
         ...programs(spec.containers).map((container) => withDrain(container, settings.drainSeconds)),
-        // An init container would never end there, and the programs would never begin.
+        // Without native sidecars, Envoy as an init container would never exit and the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],
-      // Programs that keep running among the init containers are in the mesh as well; their probes go through Envoy.
+      // The pod's own native sidecars are in the mesh too, and their probes go through Envoy, so they start after it.
       initContainers: [...before, ...own, ...behind],
       volumes: [...(spec.volumes ?? []), ...volumesFor(pod, options, servers)] as typeof spec.volumes,
     },
@@ -77,8 +76,8 @@ export function injectedPod(
 }
 
 /**
- * The services of a pod that has several, without the one of its own ServiceAccount: Kubernetes has their accounts' tokens in Secrets alone,
- * which have the names of the accounts.
+ * The services of a multi-service pod, except the one named after its ServiceAccount. Tokens of other ServiceAccounts
+ * are only available from Secrets, which must be named after the accounts.
  */
 const furtherServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
   services.length < 2
@@ -90,7 +89,7 @@ const furtherServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
 function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: ServersForPods): readonly object[] {
   const { metadata } = pod
   const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_SECONDS } }
-  // Without the Secret the pod begins all the same, and says what it waits for.
+  // Optional, so that the pod starts without the Secret and logs what it is waiting for.
   const further = furtherServices(pod, options).map(({ name, file }) => ({
     secret: { name, optional: true, items: [{ key: 'token', path: file }] },
   }))
@@ -131,15 +130,15 @@ const withVariables = (container: Container, variables: readonly object[]): Cont
   variables.length === 0 ? container : { ...container, env: [...(container.env ?? []), ...variables] }
 
 /**
- * Lets a program go on for a moment after its pod is told to end: callers in other clusters learn of it a little later than the
- * program does, which would refuse them.
+ * Adds a preStop delay, so that the application continues to serve briefly after termination begins. Callers in other
+ * clusters learn of the termination a little later, and their connections would be refused.
  */
 function withDrain(container: Container, seconds: number): Container {
   if (seconds === 0 || container.lifecycle?.preStop !== undefined) return container
   return { ...container, lifecycle: { ...container.lifecycle, preStop: { sleep: { seconds } } } }
 }
 
-/** Leads the kubelet's probes to ports that do not ask for a certificate. */
+/** Rewrites the kubelet's probes to exposed ports that do not require mTLS. */
 function withProbes(container: Container, { movedProbes }: PodOptions): Container {
   const changed = movedProbes.flatMap((exposed) => {
     if (exposed.container !== container.name) return []
@@ -148,7 +147,7 @@ function withProbes(container: Container, { movedProbes }: PodOptions): Containe
   return changed.length === 0 ? container : { ...container, ...(Object.fromEntries(changed) as Record<string, Probe>) }
 }
 
-/** The name of an object of one service, where a pod has several. */
+/** Appends the service name if the pod has several services. */
 const named = (base: string, { name }: PodService, options: PodOptions): string =>
   options.services.length > 1 ? `${base}-${name}` : base
 
@@ -165,7 +164,7 @@ function initContainer(
   const { program } = metrics
   const fieldOf = (name: string, fieldPath: string) => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   const isRedirected = transparentProxy && redirectorPort > 0
-  // Its files belong to Envoy's group, which alone can read them.
+  // The files that it writes belong to Envoy's group, and only that group can read them.
   const user =
     transparentProxy && !isRedirected
       ? { runAsUser: 0, runAsNonRoot: false, capabilities: { drop: ['ALL'], add: ['NET_ADMIN'] } }
@@ -196,7 +195,7 @@ function initContainer(
               ({ name, file }) => `-service-token-file=${name}=${LOGIN.mountPath}/${file}`,
             ),
           ]),
-      // Elsewhere a Job has to end Envoy itself: an answer would only say that it had.
+      // Without native sidecars a Job must stop Envoy itself, and a stub response would wrongly report success.
       ...(nativeSidecars ? ['-answer-lifecycle'] : []),
       ...(metrics.enabled ? [`-prometheus-scrape-path=${metrics.path}`] : []),
       ...(program ? [`-prometheus-service-metrics-url=http://127.0.0.1:${program.port}${program.path}`] : []),
@@ -226,7 +225,10 @@ function initContainer(
   }
 }
 
-/** Kubernetes runs this when the pod is told to end, before its programs are. An image without a shell does without. */
+/**
+ * The preStop hook that drains Envoy's listeners before the application is stopped. On an image without a shell it
+ * fails harmlessly.
+ */
 function drainCommand(admin: number): readonly string[] {
   const request =
     'POST /drain_listeners?graceful HTTP/1.1\\r\\nHost: pod\\r\\nContent-Length: 0\\r\\nConnection: close\\r\\n\\r\\n'
@@ -250,13 +252,13 @@ function sidecar(
     restartPolicy: 'Always',
     command: [
       ...['envoy', '--config-path', bootstrapFile(service, options), '--concurrency', String(threads)],
-      // Callers that keep a connection are told to take another one as soon as rules change, or the pod ends.
+      // Ask callers to close long-lived connections as soon as the configuration changes or the pod terminates.
       ...['--disable-hot-restart', '--drain-strategy', 'immediate'],
       ...annotations.text('envoy-extra-args').split(/\s+/).filter(Boolean),
     ],
     resources: resourcesOf(annotations, sidecarResources),
     lifecycle: { preStop: { exec: { command: drainCommand(SIDECAR_PORTS.admin + index) } } },
-    // The programs begin once Envoy has its configuration.
+    // Application containers start only once Envoy has its configuration.
     startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 },
     readinessProbe: { ...probe, periodSeconds: 10 },
     securityContext: {
@@ -270,7 +272,7 @@ function sidecar(
   }
 }
 
-/** What the annotations say of a sidecar's resources, before what the values say. */
+/** The sidecar's resources: annotations override the Helm values. */
 function resourcesOf(annotations: Annotations, values: unknown): object {
   const said = (kind: 'request' | 'limit') =>
     Object.fromEntries(

@@ -1,38 +1,44 @@
 /**
- * What the chart says of injection: which pods become members of the mesh, and what they get.
+ * Sidecar injection settings from the Helm chart: which pods are injected, and how.
  */
 import { any, bool, type Infer, int, list, string, struct } from '#codec'
 
-/** What the values say under `connectInject`, with the images and addresses of the release. */
+/** The `connectInject` Helm values, plus the release's images and addresses. */
 export const InjectionSettings = struct('InjectionSettings', {
   enabled: bool,
-  /** Whether pods are injected that do not ask for it. */
+  /** Whether pods without the `connect-inject` annotation are injected. */
   byDefault: bool,
-  /** Namespaces whose pods may be injected; `*` is all. */
+  /** Namespaces whose pods may be injected; `*` matches all. */
   allowNamespaces: list(string),
-  /** Namespaces whose pods are not, whatever is allowed. */
+  /** Namespaces whose pods are never injected. Takes precedence over `allowNamespaces`. */
   denyNamespaces: list(string),
   transparentProxy: bool,
   overwriteProbes: bool,
   redirectIPv6: bool,
-  /** Where the redirector of each node listens, which leads the connections of pods to their proxies; 0: pods do it themselves. */
+  /**
+   * Port of the per-node redirector, which installs the pods' traffic redirection rules; 0 if each pod's init container
+   * installs them.
+   */
   redirectorPort: int,
-  /** Whether Kubernetes knows init containers that keep running; it does from 1.29 on. */
+  /** Whether the cluster supports native sidecars (Kubernetes 1.29 and later). */
   nativeSidecars: bool,
-  /** How long a program goes on after its pod is told to end, until nobody calls it any more; 0 where Kubernetes cannot wait. */
+  /**
+   * The preStop delay of application containers, which gives callers time to stop sending; 0 if the cluster lacks the
+   * sleep action.
+   */
   drainSeconds: int,
-  /** The image of this program, and that of Envoy. */
+  /** The Hanse image and the Envoy image. */
   image: string,
   envoyImage: string,
   imagePullPolicy: string,
-  /** Threads of each Envoy, where a pod does not say. */
+  /** Default number of Envoy worker threads. */
   concurrency: int,
-  /** Kubernetes' `resources` of the container that prepares a pod, and of the sidecar. */
+  /** The Kubernetes `resources` of the init container and of the sidecar. */
   initResources: any,
   sidecarResources: any,
   metrics: struct('InjectedMetrics', {
     ...{ enabled: bool, scrapePort: int, scrapePath: string },
-    /** Whether the metrics of a pod's program are shown with those of its proxy. */
+    /** Whether application metrics are merged into the sidecar's metrics. */
     merged: bool,
   }),
 })

@@ -1,6 +1,6 @@
 /**
- * Injection as the controller does it: answers about new pods in every replica, and keeps the pods in the catalog in the one that
- * works.
+ * The controller's side of sidecar injection: pod admission on every replica, and catalog registration of pods on the
+ * leader.
  */
 import { foldCase, messageOf } from '#base'
 import type { HttpClient } from '#client'
@@ -22,7 +22,7 @@ import type { InjectablePod } from './pods.ts'
 
 const NOTHING = {}
 
-/** The labels of namespaces, followed. */
+/** Informer cache of namespace labels. */
 class Namespaces {
   readonly #cache: ObjectCache<KubeObject>
 
@@ -38,13 +38,13 @@ class Namespaces {
     this.#cache.get(name)?.metadata.labels ?? NOTHING
 }
 
-/** Answers about new pods. */
+/** Handles admission reviews for new pods. */
 export class PodAdmissions {
   readonly #settings: InjectionSettings
   readonly #servers: () => ServersForPods
   readonly #namespaces: Namespaces
 
-  /** @param servers - how pods reach the servers now @throws what keeps that from being known */
+  /** @param servers - returns how pods currently reach the servers, or throws if that is not known yet */
   constructor(settings: InjectionSettings, servers: () => ServersForPods, dependencies: ObjectCacheDependencies) {
     this.#settings = settings
     this.#servers = servers
@@ -55,17 +55,17 @@ export class PodAdmissions {
     const { labelsOf, ready } = this.#namespaces
     const context = { settings: this.#settings, servers: this.#servers, labelsOf }
     const { allowed, patch } = admitPod(pod, namespace, context)
-    // Who has nothing to do with the mesh does not wait for it.
+    // Fast path: pods that are not injected do not wait for the namespace informer.
     if (allowed && patch === undefined) return { allowed }
     await ready
     return admitPod(pod, namespace, context)
   }
 }
 
-/** How often the catalog is read again, to see what others have written there, or servers have lost. */
+/** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_READ_MS = 30_000
 
-/** A release with the chart's usual names, and without ACLs. */
+/** A release with the chart's default names and without ACLs. */
 const USUAL_RELEASE: PodRelease = {
   name: 'consul',
   namespace: 'consul',
@@ -73,20 +73,20 @@ const USUAL_RELEASE: PodRelease = {
   login: undefined,
 }
 
-/** The instances of a pod, or the error that keeps it from having any. */
+/** A pod's registrations, or the error that prevents them. */
 interface PodOutcome {
   readonly registrations: readonly Registration[]
   readonly problem?: unknown
 }
 
-/** Registers the injected pods of a release as the services that they may be. */
+/** Registers a release's injected pods as the services that they are authorized for. */
 export class PodsInCatalog {
   readonly #settings: InjectionSettings
   readonly #release: PodRelease
   readonly #dependencies: ObjectCacheDependencies
   readonly #pods: ObjectCache<InjectablePod>
   readonly #services: ObjectCache<SelectingService>
-  /** Undefined without ACLs, as are the rights. */
+  /** This and the login permissions are undefined without ACLs. */
   readonly #accounts: ObjectCache<KubeObject> | undefined
   #rights: LoginRights | undefined
   /** By namespace and name: the ServiceAccounts that exist, and the deleted ones that pods still run as. */
@@ -94,7 +94,7 @@ export class PodsInCatalog {
   readonly #events: PodEvents
   #catalog: PodCatalog | undefined
   #readMs = 0
-  /** Caches the outcome for each pod; undefined after a change of Services, ServiceAccounts or rights. */
+  /** Memoizes the outcome per pod. Invalidated when Services, ServiceAccounts or permissions change. */
   #outcomeOf: ((pod: InjectablePod) => PodOutcome) | undefined
   #namespaces: ServiceNamespaces | undefined
 
@@ -123,7 +123,10 @@ export class PodsInCatalog {
     return this.#namespaces
   }
 
-  /** Makes the catalog say what there is. @throws POD_REFUSED; what keeps the servers from being asked */
+  /**
+   * Reconciles the catalog with the pods.
+   * @throws POD_REFUSED; errors from reaching the servers
+   */
   async keep(client: HttpClient): Promise<void> {
     await Promise.all([this.#pods.ready, this.#services.ready, this.#accounts?.ready])
     const catalog = await this.#read(client)
@@ -133,7 +136,8 @@ export class PodsInCatalog {
     const outcomeOf = this.#outcomeOf
     const registrations = pods.flatMap((pod) => outcomeOf(pod).registrations)
     const namespaces = namespacesOf(registrations)
-    // A service that is without pods for a while stays with its namespaces: its routes may fail over to another datacenter.
+    // A service that temporarily has no pods retains its namespaces, because its routes may fail over to another
+    // datacenter.
     for (const [name, before] of this.#namespaces ?? []) {
       if (namespaces.has(name)) continue
       const left = [...before].filter((namespace) => this.#services.get(name, namespace) !== undefined)
@@ -164,7 +168,10 @@ export class PodsInCatalog {
     return this.#catalog
   }
 
-  /** A pod keeps its token when its ServiceAccount is deleted, and with it the service that the account's annotation named. */
+  /**
+   * Includes deleted ServiceAccounts that pods still run as: such a pod still has its token, and so the service named
+   * by the account's annotation.
+   */
   #accountsInUse(): Iterable<KubeObject> {
     if (this.#accounts === undefined) return []
     const known = new Map(this.#accounts.all.map((each) => [`${each.metadata.namespace}/${each.metadata.name}`, each]))

@@ -1,31 +1,32 @@
 /**
- * The IDs of pods' services in the catalog: `pod-service`, as Consul has them.
+ * Allocates catalog IDs for pods' service instances. The default is `pod-service`, as in Consul.
  *
- * Envoy is started with its ID and asks for that one as long as its pod lives. So a pod keeps what it has, though a Service is made
- * after it, or another pod goes. Two pods of one name, in two namespaces, can run on one node: the second has its namespace in its ID.
- * A registration replaces whatever has its ID on the node, so a pod never gets the ID of another instance, sidecar or gateway.
+ * Envoy is bootstrapped with its ID and uses it for the pod's lifetime, so an ID never changes, even if a Service is
+ * created later or another pod is deleted. Two pods with the same name from different namespaces can run on one node;
+ * the second gets its namespace in its ID. A registration overwrites any instance with the same ID on the node, so a
+ * pod never gets the ID of another instance, sidecar or gateway.
  */
 import { foldCase } from '#base'
 
-/** Follows the name and the ID of a service in those of its sidecar. */
+/** Appended to a service's name and ID to form those of its sidecar. */
 export const SIDECAR_SUFFIX = '-sidecar-proxy'
-/** The name of a gateway's pod: without dots, and with the random end that Kubernetes generates. */
+/** Matches a gateway pod's name: no dots, and the random suffix that Kubernetes generates. */
 const GENERATED_NAME = /^[^.]*[bcdfghjklmnpqrstvwxz2456789]{5}$/
 
-/** One of the services of a pod. */
+/** Identifies one service of a pod. */
 export interface InstanceOwner {
-  /** The catalog's node. */
+  /** The catalog node. */
   readonly node: string
   readonly namespace: string
   readonly pod: string
   readonly uid: string
-  /** Which of the pod's services it is. */
+  /** Index of the service within the pod. */
   readonly index: number
 }
 
 const keyOf = ({ uid, index }: Pick<InstanceOwner, 'uid' | 'index'>): string => `${uid}/${index}`
 
-/** The ID of an instance, as long as no other has it. */
+/** The default instance ID, used unless it is already taken. */
 export const usualId = ({ pod }: InstanceOwner, service: string): string => `${pod}-${service}`
 
 const placeOf = (node: string, id: string): string => foldCase(`${node}/${id}`)
@@ -34,20 +35,20 @@ const placesOf = (node: string, id: string): readonly string[] => [
   placeOf(node, id + SIDECAR_SUFFIX),
 ]
 
-/** Says which ID an instance has: the one it had, or a free one. */
+/** Assigns each instance its previous ID, or else a free one. */
 export class InstanceIds {
-  /** The IDs by whose they are, and the other way round by node and ID. */
+  /** IDs by owner, and owners by node and ID. */
   readonly #ids = new Map<string, string>()
   readonly #owners = new Map<string, { readonly uid: string; readonly key: string }>()
   readonly #foreign = new Set<string>()
   readonly #gatewayPrefix: string
 
-  /** @param release - the prefix of the release's objects, and so of the pod names that are the IDs of its gateways */
+  /** @param release - the release's name prefix; gateway IDs are pod names with this prefix */
   constructor(release: string) {
     this.#gatewayPrefix = `${release}-`
   }
 
-  /** Takes up what stands in the catalog. */
+  /** Records an ID that is already in the catalog. */
   learn(id: string, owner: Pick<InstanceOwner, 'node' | 'uid' | 'index'>): void {
     const places = placesOf(owner.node, id)
     if (owner.uid === '' || this.#ids.has(keyOf(owner)) || places.some((place) => this.#owners.has(place))) return
@@ -55,12 +56,15 @@ export class InstanceIds {
     for (const place of places) this.#owners.set(place, { uid: owner.uid, key: keyOf(owner) })
   }
 
-  /** Records the ID of an instance that is not a pod's. */
+  /** Reserves the ID of an instance that does not belong to a pod. */
   reserve(node: string, id: string): void {
     this.#foreign.add(placeOf(node, id))
   }
 
-  /** Lets others have the IDs of pods that are no more. @param uids - of all pods that there are */
+  /**
+   * Releases the IDs of deleted pods.
+   * @param uids - the UIDs of all existing pods
+   */
   keepOnly(uids: ReadonlySet<string>): void {
     for (const [place, { uid, key }] of this.#owners) {
       if (uids.has(uid)) continue

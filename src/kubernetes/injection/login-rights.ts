@@ -1,6 +1,6 @@
 /**
- * The services that a ServiceAccount may register, computed as the servers compute the token of a login: from the binding rules of the
- * auth method, and the roles and policies that these bind.
+ * Computes which services a ServiceAccount may register, the same way servers compute a login token's permissions: from
+ * the auth method's binding rules and the roles and policies that they bind.
  */
 import {
   bindIdentity,
@@ -19,19 +19,19 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { Annotations } from './annotations.ts'
 
 const ROLES = { path: '/v1/acl/roles', kind: listOf(ACLRole) }
-/** The list has no rules. */
+/** The list response omits the policies' rules. */
 const POLICIES = { path: '/v1/acl/policies', kind: listOf(ACLPolicy) }
 
 /** How the pods of a release log in. */
 export interface PodLogin {
   readonly datacenter: string
-  /** The binding rule that the chart's values define. */
+  /** The binding rule defined by the Helm values. */
   readonly rule: ACLBindingRule
   /** A client that may read ACL objects. */
   readonly client: () => HttpClient
 }
 
-/** A snapshot of the ACL objects that decide the logins of pods. */
+/** A snapshot of the ACL objects that determine the permissions of pod logins. */
 export class LoginRights {
   readonly #datacenter: string
   readonly #rules: readonly ACLBindingRule[]
@@ -51,11 +51,15 @@ export class LoginRights {
     this.#policies = policies
   }
 
-  /** @param before - the previous snapshot, whose unchanged policies are not read again @throws the errors of the client */
+  /**
+   * @param before - the previous snapshot, whose unchanged policies are reused
+   * @throws the client's errors
+   */
   static async read({ datacenter, rule, client: clientOf }: PodLogin, before?: LoginRights): Promise<LoginRights> {
     const client = clientOf()
     const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
-    // The chart's rule counts while it is missing too: the controller restores it, and running pods must not be deregistered meanwhile.
+    // Apply the chart's rule even while it is missing: the controller restores it, and running pods must not be
+    // deregistered meanwhile.
     const rules = [rule, ...stored.filter(({ Description }) => Description !== rule.Description)]
     const policies = new Map<string, ACLPolicy>()
     if (!rules.some(({ BindType }) => BindType === 'role' || BindType === 'policy')) {
@@ -95,7 +99,7 @@ export class LoginRights {
       const rules = policies.map(({ Rules }) => parseRules(Rules))
       return compileAuthorizer(rules, { defaultPolicy: 'deny' }).serviceWrite(service)
     } catch (error) {
-      // The servers reject such a login, for example when the account's name is no valid service name.
+      // The servers would reject this login, for example if the account's name is not a valid service name.
       if (error instanceof HanseError) return false
       throw error
     }

@@ -1,8 +1,8 @@
 /**
- * Decides which pods the controller registers, and as which services. Pure.
+ * Authorizes pod registrations: decides which pods the controller registers, and as which services. No I/O.
  *
- * The controller writes to the catalog with its own token, and the author of a pod controls all of the pod's labels and annotations,
- * including those that mark it as injected. So none of them grants anything here.
+ * The controller writes to the catalog with its own token, and a pod's author controls all its labels and annotations,
+ * including those that mark it as injected. So none of them grants any permission.
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -11,7 +11,10 @@ import { SIDECAR_SUFFIX } from './instance-ids.ts'
 import type { LoginRights, PodLogin } from './login-rights.ts'
 import type { InjectablePod } from './pods.ts'
 
-/** Calls for the servers and for other datacenters are routed to whatever is registered under these names. */
+/**
+ * Reserved, because traffic for the servers and for other datacenters is routed to whatever is registered under these
+ * names.
+ */
 export const SYSTEM_SERVICES: readonly string[] = ['consul', 'mesh-gateway']
 
 /** The release for which pods are registered. */
@@ -25,7 +28,7 @@ export interface PodRelease {
   readonly login: PodLogin | undefined
 }
 
-/** The ServiceAccounts of a pod's namespace, and what their logins may do. */
+/** The ServiceAccounts of a pod's namespace, and the permissions that they get at login. */
 export interface NamespaceLogins {
   readonly rights: LoginRights
   readonly accounts: readonly KubeObject[]
@@ -44,7 +47,7 @@ export function isOfOtherRelease({ spec }: InjectablePod, { name, namespace }: P
 }
 
 /**
- * Why a pod may not be an instance of these services; undefined if it may.
+ * Returns why a pod may not register as these services; undefined if it may.
  *
  * @param logins - undefined without ACLs
  */

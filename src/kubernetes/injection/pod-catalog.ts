@@ -1,8 +1,10 @@
 /**
- * Keeps the instances of injected pods in the catalog: what changed is written, what is gone is taken out.
+ * Syncs the service instances of injected pods to the catalog: registers changed instances and deregisters deleted
+ * ones.
  *
- * What stands there is read once and then known, so that a change of one pod costs its own writes alone; from time to time it is read
- * again, because others can write there too, and servers can lose it. Each instance says in its marks all that was registered.
+ * The catalog is read once and cached, so a change to one pod costs only that pod's writes. It is reread periodically,
+ * because other clients can write to it and servers can lose data. Each instance carries a hash of its registration in
+ * its service meta.
  */
 import { hash } from 'node:crypto'
 import { messageOf } from '#base'
@@ -13,14 +15,14 @@ import { SIDECAR_PORTS } from './injected-pod.ts'
 import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
 import { MANAGED, NODE_SUFFIX, type Registration } from './pod-instances.ts'
 
-/** Says what was registered, so that a look at the catalog tells whether anything is to be done. */
+/** Service meta key with a hash of the registration, used to detect whether an update is needed. */
 const CONTENT = 'hanse-content'
-/** Writes at a time. */
+/** Maximum number of concurrent requests. */
 const WRITERS = 16
-/** Servers that refuse so many are not right themselves. */
+/** Stop after this many rejections, which indicate a problem with the servers. */
 const MOST_REFUSALS = 64
 
-/** Asks for the nodes that the controller registers pods at. */
+/** Lists nodes, to find the synthetic ones on which pods are registered. */
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
 const SidecarProxy = struct('Proxy', { DestinationServiceID: string, DestinationServiceName: string })
 const servicesOf = (node: string) => ({
@@ -32,24 +34,24 @@ const servicesOf = (node: string) => ({
   }),
 })
 
-/** An instance in the catalog: where it is, and what was registered. */
+/** A registered instance and the hash of its registration. */
 interface Held {
   readonly Node: string
   readonly ServiceID: string
-  /** Empty where that is not known. */
+  /** Empty if unknown. */
   readonly content: string
 }
 
 const keyOf = (node: string, id: string): string => `${node}/${id}`
 
-/** The instances of pods in the catalog, as far as they are known here. */
+/** A cached view of the pod instances in the catalog. */
 export class PodCatalog {
-  /** Which IDs the pods have there. */
+  /** The instance IDs assigned to pods. */
   readonly ids: InstanceIds
   readonly #held: Map<string, Held>
   readonly #withContent = new WeakMap<Registration, Registration>()
 
-  /** Nodes on which nothing was. */
+  /** Nodes that had no services at the last read. */
   readonly #empty: ReadonlySet<string>
 
   private constructor(held: Map<string, Held>, ids: InstanceIds, empty: ReadonlySet<string>) {
@@ -59,10 +61,11 @@ export class PodCatalog {
   }
 
   /**
-   * Reads what stands there, and takes out nodes that have been empty since the last time: clusters replace theirs again and again.
+   * Reads the catalog, and deregisters nodes that were also empty at the previous read, since clusters replace their
+   * nodes regularly.
    *
-   * @param release - the prefix of the release's objects
-   * @throws what the servers refuse with
+   * @param release - the release's name prefix
+   * @throws the servers' errors
    */
   static async read(client: HttpClient, release: string, before?: PodCatalog): Promise<PodCatalog> {
     const nodes = await client.get(NODES, { query: { filter: 'Meta["synthetic-node"] == "true"' } })
@@ -88,29 +91,29 @@ export class PodCatalog {
         ids.learn(proxy.DestinationServiceID, { node: Node, uid: Meta['pod-uid'] ?? '', index })
       }
     })
-    // What is not known must not be taken for gone.
+    // Fail on a partial read, or unread instances would be mistaken for deleted ones.
     for (const { error } of refusals) throw error
     return new PodCatalog(held, ids, empty)
   }
 
   /**
-   * Makes the catalog have these instances, and no other of a pod.
+   * Registers these instances and deregisters all other pod instances.
    *
-   * @throws POD_REFUSED when all others are right; what keeps the servers from being asked
+   * @throws POD_REFUSED, after all other instances have been written; errors from reaching the servers
    */
   async keep(client: HttpClient, registrations: readonly Registration[]): Promise<void> {
     const held = this.#held
     const wanted = new Map(registrations.map((each) => [keyOf(each.Node, each.Service.ID), this.#marked(each)]))
     const gone = [...held].filter(([key]) => !wanted.has(key))
     const changed = [...wanted].filter(([key, { Service }]) => held.get(key)?.content !== Service.Meta[CONTENT])
-    // First those that nobody may call any more: their addresses are given to others.
+    // Deregister first, because the IPs of deleted pods are reused.
     const left = await all(gone, async ([key, { Node, ServiceID }]) => {
       await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
       held.delete(key)
     })
     const refused = await all(changed, async ([key, body]) => {
       const { Node, Service } = body
-      // Nobody knows what stands there while the answer is not here.
+      // The stored state is unknown until the response arrives.
       held.set(key, { Node, ServiceID: Service.ID, content: '' })
       await client.expect('PUT', '/v1/catalog/register', { body })
       held.set(key, { Node, ServiceID: Service.ID, content: Service.Meta[CONTENT] ?? '' })
@@ -135,17 +138,17 @@ function withContent(registration: Registration): Registration {
   return { ...registration, Service: { ...Service, Meta: { ...Service.Meta, [CONTENT]: content } } }
 }
 
-/** Something that the servers refuse. */
+/** An item that the servers rejected. */
 interface Refusal<T> {
   readonly item: T
   readonly error: unknown
 }
 
 /**
- * Does the same for each of many, some at a time. One that is refused does not keep the others.
+ * Runs `work` on all items with bounded concurrency. A rejected item does not stop the others.
  *
- * @returns those that were refused
- * @throws what keeps all of them from being done, when those under way have ended
+ * @returns the rejected items
+ * @throws any other error, after the requests in flight have finished
  */
 async function all<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<readonly Refusal<T>[]> {
   const left = items.values()

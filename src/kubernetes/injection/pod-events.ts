@@ -1,5 +1,6 @@
 /**
- * Reports why a pod is not registered, in the log and in an Event on the pod, and withdraws the Event when the pod is registered.
+ * Reports why a pod is not registered, in the log and in an Event on the pod, and resolves the Event once the pod is
+ * registered.
  */
 import { messageOf } from '#base'
 import { PODS, type Pod } from '../api/resources.ts'
@@ -20,7 +21,7 @@ export class PodEvents {
     this.#dependencies = dependencies
   }
 
-  /** @param problems - of all pods: the error that keeps each from being registered, or undefined */
+  /** @param problems - for every pod, the error that prevents its registration, or undefined */
   async report(problems: ReadonlyMap<Pod, unknown>): Promise<void> {
     const { clock, log } = this.#dependencies
     const atMs = clock.nowMs()
@@ -36,7 +37,7 @@ export class PodEvents {
       if (message === undefined) this.#reported.delete(uid)
       else {
         this.#reported.set(uid, { message, atMs })
-        log.warn('a pod cannot be registered', { pod: `${metadata.namespace}/${metadata.name}`, problem: message })
+        log.warn('failed to register a pod', { pod: `${metadata.namespace}/${metadata.name}`, problem: message })
       }
       writes.push(tellProblem({ resource: PODS, metadata }, SUBJECT, problem, this.#dependencies))
     }

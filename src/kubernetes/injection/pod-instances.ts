@@ -1,9 +1,9 @@
 /**
- * Injected pods → instances in the catalog: a service and its sidecar for each Kubernetes Service that selects the pod, healthy while
- * the pod is ready. Pure.
+ * Converts an injected pod to catalog registrations: a service instance and a sidecar for each of its services, healthy
+ * while the pod is ready. No I/O.
  *
- * Names, IDs and marks are those of Consul, so that dashboards and scripts find them. A pod that is being deleted is unhealthy at
- * once: others stop to call it while it still answers.
+ * Names, IDs and service meta match Consul's, so existing dashboards and scripts work. A terminating pod becomes
+ * unhealthy immediately, so that callers stop sending while it can still respond.
  */
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
@@ -15,13 +15,13 @@ import { type InstanceIds, usualId } from './instance-ids.ts'
 import { type PodOptions, podOptions } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 
-/** Marks what the controller registered, and may take out again. */
+/** The `managed-by` meta value of instances that the controller registered and may deregister. */
 export const MANAGED = 'consul-k8s-endpoints-controller'
-/** How the names of the catalog's nodes end on which pods are. */
+/** Name suffix of the synthetic catalog nodes for pods. */
 export const NODE_SUFFIX = '-virtual'
 const CHECK = 'Kubernetes Readiness Check'
 
-/** What the catalog is to have of one instance: the body of a registration. */
+/** The request body that registers one instance. */
 export interface Registration {
   readonly Node: string
   readonly Service: {
@@ -38,7 +38,7 @@ export interface SelectingService extends Service {
   readonly spec?: NonNullable<Service['spec']> & { readonly selector?: Readonly<Record<string, string>> }
 }
 
-/** Whether a pod stands in the catalog: it is injected, and has an address and a node. */
+/** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
 const isThere = ({ metadata, status, spec }: InjectablePod): boolean =>
   metadata.annotations?.[MARKS.status] === INJECTED &&
   status?.podIP !== undefined &&
@@ -46,13 +46,16 @@ const isThere = ({ metadata, status, spec }: InjectablePod): boolean =>
   status.phase !== 'Succeeded' &&
   status.phase !== 'Failed'
 
-/** Says what the catalog is to have of a pod. @throws ANNOTATION_INVALID */
+/**
+ * Returns a pod's registrations.
+ * @throws ANNOTATION_INVALID
+ */
 export type Registrar = (pod: InjectablePod) => readonly Registration[]
 
 /**
- * What says so while these Services are there, those of all namespaces.
+ * Creates a registrar for the given Services, which must cover all namespaces.
  *
- * @param idOf - which ID an instance has
+ * @param idOf - assigns instance IDs
  */
 export function registrarOf(
   services: readonly SelectingService[],
@@ -64,7 +67,7 @@ export function registrarOf(
   const names = new Set(services.map(({ metadata }) => metadata.name))
   return (pod) => {
     if (!isThere(pod)) return []
-    // It was made what it is when it was injected: labels of its namespace no longer count.
+    // Namespace labels only matter at injection time.
     const options = podOptions(pod, {}, settings)
     const { metadata } = pod
     const namespace = metadata.namespace ?? ''
@@ -78,7 +81,7 @@ export function registrarOf(
       return registrationsOf({
         ...{ pod, options, name, port, index, id: idOf(owner, name) },
         found: selecting.find((service) => service.metadata.name === name) ?? selecting[0],
-        // A Job can run as the account of a service, whose calls it does not answer.
+        // A Job may run with a service's ServiceAccount without serving its traffic.
         isCalled: selecting.length > 0 || !names.has(name),
       })
     })
@@ -93,14 +96,14 @@ function selects({ metadata, spec }: SelectingService, pod: InjectablePod): bool
   return selector.every(([label, value]) => pod.metadata.labels?.[label] === value)
 }
 
-/** The catalog's node for pods of a node, for which no agent answers. */
+/** The synthetic catalog node for a pod's Kubernetes node. No agent runs for it. */
 const nodeOf = ({ spec }: InjectablePod): string => `${spec.nodeName}${NODE_SUFFIX}`
 
 /**
- * The service that a pod is where it does not say so. Several Services can select it, such as a headless one beside the usual one: then
- * it is the one that it has the account of, or that was there first, so that a new Service changes nothing for pods that run.
+ * The default service name of a pod. If several Services select it, such as a headless and a regular one, the one named
+ * like its ServiceAccount wins, or else the oldest, so that a new Service does not affect running pods.
  *
- * @param selecting - the oldest first
+ * @param selecting - oldest first
  */
 function nameOf({ spec }: InjectablePod, selecting: readonly SelectingService[]): string {
   const own = selecting.find(({ metadata }) => metadata.name === spec.serviceAccountName)
@@ -114,7 +117,7 @@ interface Instance {
   readonly id: string
   readonly name: string
   readonly port: number
-  /** Which one it is. */
+  /** Index of the service within the pod. */
   readonly index: number
   /** The Service that selects the pod. */
   readonly found: SelectingService | undefined
@@ -157,7 +160,7 @@ function registrationsOf(instance: Instance): readonly Registration[] {
   ]
 }
 
-/** The further addresses by which the transparent proxies of callers recognize the service. */
+/** The tagged addresses (virtual IPs) by which callers' transparent proxies recognize the service. */
 function taggedAddressesOf({ pod, options, found, port }: Instance): object {
   if (!options.transparentProxy) return {}
   const { clusterIP, clusterIPs, ports } = found?.spec ?? {}
@@ -181,7 +184,10 @@ function proxyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Inst
   }
 }
 
-/** A pod that nobody calls has no Service, and calls others all the same: as its ServiceAccount, or its first program. */
+/**
+ * A client-only pod has no Service but still needs an identity: the name of its ServiceAccount, or of its first
+ * container.
+ */
 function nameOfCaller({ serviceAccountName = 'default', containers }: InjectablePod['spec']): string {
   return serviceAccountName === 'default' ? (containers[0]?.name ?? '') : serviceAccountName
 }
@@ -193,7 +199,7 @@ function registration(
   const { metadata, status } = pod
   const namespace = metadata.namespace ?? ''
   const isHealthy = isCalled && isReady(pod) && metadata.deletionTimestamp === undefined
-  const problem = isCalled ? 'is not ready' : `is selected by no Service: nobody calls it as "${name}"`
+  const problem = isCalled ? 'is not ready' : `is not selected by any Service, so it receives no traffic for "${name}"`
   const node = nodeOf(pod)
   return {
     Node: node,

@@ -1,5 +1,5 @@
 /**
- * What a pod is to be in the mesh: its annotations, its namespace and the values of the chart, read together. Pure.
+ * Resolves a pod's mesh options from its annotations, its namespace's labels and the Helm values. No I/O.
  */
 import { GRPC_HEALTH_CHECK, type Infer, int, string, struct } from '#codec'
 import { Annotations, MARKS, wrong } from './annotations.ts'
@@ -7,53 +7,53 @@ import type { InjectionSettings } from './injection-settings.ts'
 import { type InjectablePod, keepsRunning, PROBES, type Probe, portOf } from './pods.ts'
 import { type PodUpstream, upstreamsOf } from './upstream-annotation.ts'
 
-/** Namespaces of Kubernetes itself, whose pods nothing may hold up. */
+/** Kubernetes system namespaces, whose pods must never be blocked. */
 const NEVER = new Set(['kube-system', 'kube-public'])
-/** The first port to which probes of each kind are led; the next containers have the ones behind it. */
+/** Base port for each kind of rewritten probe. The container's index is added to it. */
 const FIRST_PROBE_PORT = { livenessProbe: 20_300, readinessProbe: 20_400, startupProbe: 20_500 } as const
 
 /** A service that a pod offers. */
 export interface PodService {
-  /** Empty: the name of the Kubernetes Service that selects the pod. */
+  /** Empty means the name of the Kubernetes Service that selects the pod. */
   readonly name: string
-  /** Where the program listens; 0: nowhere. */
+  /** The application's port; 0 if it has none. */
   readonly port: number
 }
 
-/** A path of a program that the proxy leads to without asking for a certificate. */
+/** An application path that the proxy exposes without mTLS. */
 const ExposedPath = struct('ExposedPath', {
   ...{ path: string, port: int, listenerPort: int },
-  /** How the program is asked: `http2`, `https`, or empty for `http`. */
+  /** The application's protocol: `http2`, `https`, or empty for `http`. */
   protocol: string,
 })
 export type ExposedPath = Infer<typeof ExposedPath>
 
-/** A probe of the kubelet that is to use an exposed path. */
+/** A kubelet probe that is rewritten to use an exposed path. */
 export interface MovedProbe extends ExposedPath {
   readonly container: string
   readonly probe: (typeof PROBES)[number]
-  /** What is asked from then on. */
+  /** The rewritten probe handler. */
   readonly asked: Pick<Probe, 'httpGet' | 'grpc'>
 }
 
-/** The metrics that a pod shows. */
+/** A pod's Prometheus metrics settings. */
 export interface PodMetrics {
   readonly enabled: boolean
-  /** Of the first proxy; the next ones have the ports behind it. */
+  /** The first sidecar's port; additional sidecars use the following ports. */
   readonly port: number
   readonly path: string
-  /** Where the program shows its own, which are shown with those of the proxy; undefined where they are not. */
+  /** The application's metrics endpoint, to merge with the sidecar's metrics; undefined if merging is off. */
   readonly program: { readonly port: number; readonly path: string } | undefined
 }
 
-/** What a pod is to be in the mesh. */
+/** A pod's resolved mesh options. */
 export interface PodOptions {
   readonly services: readonly PodService[]
   readonly upstreams: readonly PodUpstream[]
   readonly transparentProxy: boolean
   readonly redirectsIPv6: boolean
   readonly exposedPaths: readonly ExposedPath[]
-  /** None once they have been moved. */
+  /** Empty for a pod that is already injected. */
   readonly movedProbes: readonly MovedProbe[]
   readonly excluded: {
     readonly inboundPorts: readonly number[]
@@ -66,28 +66,28 @@ export interface PodOptions {
   readonly meta: Readonly<Record<string, string>>
 }
 
-/** Whether anything of a namespace may become a member of the mesh. */
+/** Whether workloads in a namespace may join the mesh. */
 export function mayJoin(namespace: string, { allowNamespaces, denyNamespaces }: InjectionSettings): boolean {
   if (NEVER.has(namespace) || denyNamespaces?.includes(namespace)) return false
   return allowNamespaces?.includes('*') === true || allowNamespaces?.includes(namespace) === true
 }
 
 /**
- * Whether a pod is to be injected.
+ * Whether a pod should be injected.
  *
  * @throws ANNOTATION_INVALID
  */
 export function isInjected({ metadata, spec }: InjectablePod, namespace: string, settings: InjectionSettings): boolean {
   if (!mayJoin(namespace, settings)) return false
-  // Such a pod has the addresses of its node, where a proxy for it would catch the traffic of others.
+  // A hostNetwork pod shares the node's addresses, so its proxy would intercept other pods' traffic.
   if (spec.hostNetwork || metadata.annotations?.[MARKS.status]) return false
   return new Annotations(metadata.annotations).bool('connect-inject', settings.byDefault)
 }
 
 /**
- * Reads what a pod is to be.
+ * Resolves a pod's mesh options.
  *
- * @param namespaceLabels - of the pod's namespace, which may say something for all of its pods
+ * @param namespaceLabels - labels of the pod's namespace, which can set defaults for all its pods
  * @throws ANNOTATION_INVALID
  */
 export function podOptions(
@@ -98,9 +98,9 @@ export function podOptions(
   const annotations = new Annotations(pod.metadata.annotations)
   for (const old of ['connect-service-protocol', 'connect-sync-period']) {
     const value = annotations.text(old)
-    if (value !== '') throw wrong(old, value, 'left out: the protocol is in a ServiceDefaults resource')
+    if (value !== '') throw wrong(old, value, 'no value: set the protocol in a ServiceDefaults resource')
   }
-  // A pod that is injected stays what it was made, whatever the chart and its namespace say since.
+  // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
   const ofNamespace = new Annotations(namespaceLabels).bool('transparent-proxy', settings.transparentProxy)
   const transparentProxy = isStored
@@ -111,7 +111,11 @@ export function podOptions(
     : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
   if (services.length > 1 && transparentProxy) {
-    throw wrong('connect-service', annotations.text('connect-service'), 'one service, or transparent-proxy "false"')
+    throw wrong(
+      'connect-service',
+      annotations.text('connect-service'),
+      'a single service, unless transparent-proxy is "false"',
+    )
   }
   const overwrites = annotations.bool('transparent-proxy-overwrite-probes', settings.overwriteProbes)
   const movedProbes = !isStored && transparentProxy && overwrites ? probesToMove(pod) : []
@@ -134,7 +138,7 @@ export function podOptions(
       enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
       port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
       path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
-      // Nobody reads it later, and a pod that runs must not leave the catalog because of it.
+      // Only needed at injection. An invalid value must not deregister a running pod.
       program: isStored ? undefined : shownMetrics(pod, annotations, settings, services),
     },
     tags: [...annotations.words('service-tags'), ...annotations.words('connect-service-tags')],
@@ -142,7 +146,9 @@ export function podOptions(
   }
 }
 
-/** The services of a pod: those that it names, with their ports, or the one of its first port. */
+/**
+ * A pod's services: those named in its annotations with their ports, or else a single one on its first container port.
+ */
 function servicesOf({ spec }: InjectablePod, annotations: Annotations): readonly PodService[] {
   const names = annotations.words('connect-service')
   const ports = annotations.words('connect-service-port')
@@ -154,12 +160,12 @@ function servicesOf({ spec }: InjectablePod, annotations: Annotations): readonly
     const said = ports[index]
     if (said === undefined) return { name, port: first }
     const port = portOf(spec.containers, said)
-    if (port === 0) throw wrong('connect-service-port', said, 'a number, or the name of a port of the pod')
+    if (port === 0) throw wrong('connect-service-port', said, 'a port number or the name of a container port')
     return { name, port }
   })
 }
 
-/** Where the metrics of a pod's program are, if they are to be shown with those of its proxy. */
+/** Returns the application's metrics endpoint if metrics merging is enabled. */
 function shownMetrics(
   { spec }: InjectablePod,
   annotations: Annotations,
@@ -170,7 +176,8 @@ function shownMetrics(
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged)
   const said = annotations.text('service-metrics-port')
   const port = said === '' ? (first?.port ?? 0) : portOf(spec.containers, said)
-  if (said !== '' && port === 0) throw wrong('service-metrics-port', said, 'a number, or the name of a port of the pod')
+  if (said !== '' && port === 0)
+    throw wrong('service-metrics-port', said, 'a port number or the name of a container port')
   return isShown && isMerged && port > 0
     ? { port, path: annotations.text('service-metrics-path') || '/metrics' }
     : undefined

@@ -1,14 +1,14 @@
 /**
- * Deletes the tokens of pods that are no more: each injected pod logs in once, and cannot log out when it ends.
+ * Deletes the ACL tokens of deleted pods. Each injected pod logs in once, and cannot log out when it terminates.
  */
 import { type Clock, messageOf } from '#base'
 import { type HttpClient, listOf, segment } from '#client'
 import { string, struct, time } from '#codec'
 import type { Pod } from '../api/resources.ts'
 
-/** Most pods have just come, and are not looked for. */
+/** Tokens newer than this are skipped, since their pods have just started. */
 const YOUNG_MS = 5 * 60_000
-/** How the description of a token begins that came from a login, with what the pod said of itself behind it as JSON. */
+/** Matches the description of a login token, which ends with the pod's login metadata as JSON. */
 const DESCRIPTION = /^token created via login: (\{.*\})$/s
 
 const tokensOf = (method: string) => ({
@@ -16,14 +16,14 @@ const tokensOf = (method: string) => ({
   kind: listOf(struct('PodToken', { AccessorID: string, Description: string, CreateTime: time })),
 })
 
-/** What a pod says of itself when it logs in. */
+/** The metadata that a pod sends at login. */
 interface PodLogin {
   /** namespace/name */
   readonly pod: string
   readonly uid?: string
 }
 
-/** The pod that a token was made for; undefined where that is not known. */
+/** The pod that a token was issued to, if known. */
 function podOf(description: string): PodLogin | undefined {
   const [, text] = DESCRIPTION.exec(description) ?? []
   if (text === undefined) return undefined
@@ -37,11 +37,12 @@ function podOf(description: string): PodLogin | undefined {
 }
 
 /**
- * Deletes what pods have left.
+ * Deletes the tokens whose pods no longer exist.
  *
- * @param method - the auth method that they log in with
- * @param pods - reads all that log in with it; what was known before the tokens were would take a new pod for one that is gone
- * @throws what the servers refuse with, and pods()
+ * @param method - the auth method that the pods log in with
+ * @param pods - lists all pods that use the method. It is called after the tokens are read, so that a new pod is not
+ *   mistaken for a deleted one.
+ * @throws the errors of the servers and of pods()
  */
 export async function deleteLeftTokens(
   client: HttpClient,
@@ -59,7 +60,7 @@ export async function deleteLeftTokens(
   const refusals: string[] = []
   for (const { AccessorID, login } of tokens) {
     if (uids.has(login.pod) && (login.uid === undefined || login.uid === uids.get(login.pod))) continue
-    // One that cannot be deleted does not keep the others.
+    // A failed deletion must not block the others.
     await client.expect('DELETE', `/v1/acl/token/${AccessorID}`).catch((error: unknown) => {
       refusals.push(messageOf(error))
     })

@@ -1,9 +1,9 @@
 /**
- * Pods as far as injection looks at them and changes them. What it does not know stays as it is.
+ * Types for the pod fields that injection reads or changes. Unknown fields are preserved.
  */
 import type { Pod } from '../api/resources.ts'
 
-/** A probe of the kubelet. */
+/** A kubelet probe. */
 export interface Probe {
   readonly httpGet?: { readonly path?: string; readonly port: number | string; readonly scheme?: string }
   readonly grpc?: { readonly port: number; readonly service?: string }
@@ -26,7 +26,7 @@ export interface Container {
   readonly [field: string]: unknown
 }
 
-/** A pod as it is written, and as it is in the cluster. */
+/** A pod, either at admission or as stored in the cluster. */
 export interface InjectablePod extends Pod {
   readonly spec: NonNullable<Pod['spec']> & {
     readonly containers: readonly Container[]
@@ -38,13 +38,13 @@ export interface InjectablePod extends Pod {
   }
 }
 
-/** Whether an init container runs beside the others, and has probes as they do. */
+/** Whether an init container is a native sidecar, which runs alongside the other containers and can have probes. */
 export const keepsRunning = ({ restartPolicy }: Container): boolean => restartPolicy === 'Always'
 
-/** The kubelet's probes, in the order of the ports that they are led past the proxy by. */
+/** The probe kinds, in the order of their exposed port ranges. */
 export const PROBES = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const
 
-/** The port of a name or number that one of the containers has; 0 where there is none. */
+/** Resolves a port number or a container port name; 0 if no container has that name. */
 export function portOf(containers: readonly Container[], port: string | number): number {
   if (typeof port === 'number' || /^\d+$/.test(port)) return Number(port)
   const ports = containers.flatMap((container) => container.ports ?? [])

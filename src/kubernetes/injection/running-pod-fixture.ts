@@ -1,5 +1,6 @@
 /**
- * For tests that run an injected pod without a cluster: the commands of its containers, and its registrations.
+ * Test fixture for running an injected pod without a cluster: provides its container commands and catalog
+ * registrations.
  */
 import { injectedPod } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'

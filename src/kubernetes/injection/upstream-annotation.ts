@@ -1,12 +1,12 @@
 /**
- * The annotation that lists upstreams: `db:5000`, `pay:5001:dc2`, `prepared_query:near:5002`, or with a label behind each part,
- * `db.svc.dc2.dc:5000`, with commas between.
+ * Parses the upstreams annotation, a comma-separated list of `db:5000`, `pay:5001:dc2`, `prepared_query:near:5002`, or
+ * the labeled form `db.svc.dc2.dc:5000`.
  *
  * Source: Consul's documentation of the annotation connect-service-upstreams.
  */
 import { type Annotations, wrong } from './annotations.ts'
 
-/** A service that a pod calls at a port of its own machine. */
+/** An explicit upstream, which the pod calls on a localhost port. */
 export interface PodUpstream {
   readonly kind: 'service' | 'prepared_query'
   readonly name: string
@@ -34,7 +34,7 @@ function upstreamOf(text: string): PodUpstream {
   }
   const [name = '', label, ...labelled] = place.split('.')
   if (label === undefined) return { kind: 'service', name, datacenter: behind, port }
-  // Namespaces, partitions and peers are things that this mesh does not have.
+  // Namespaces, partitions and peers are not supported.
   if (label !== 'svc' || behind !== '' || name === '') throw bad()
   if (labelled.length === 0) return { kind: 'service', name, datacenter: '', port }
   const [datacenter = '', kind] = labelled
@@ -42,7 +42,7 @@ function upstreamOf(text: string): PodUpstream {
   return { kind: 'service', name, datacenter, port }
 }
 
-/** The variables by which a program finds its upstreams. */
+/** The environment variables that give the application its upstreams' addresses. */
 export const upstreamVariables = (upstreams: readonly PodUpstream[]): { name: string; value: string }[] =>
   upstreams
     .filter(({ kind }) => kind === 'service')

@@ -1,19 +1,23 @@
 /**
- * Finds the network namespace of a pod of this machine, as a program that sees all of the machine's processes.
+ * Finds the network namespace of a pod on this node. Requires the host PID namespace.
  *
- * The control groups of a pod's processes have its UID in their paths, however the kubelet writes it.
+ * The cgroup path of a pod's processes contains the pod's UID, with hyphens or underscores depending on the cgroup
+ * driver.
  */
 import { closeSync, fstatSync, openSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 
-/** A namespace that is held open, so that it stays the same one. */
+/** A network namespace, pinned by an open file descriptor. */
 export interface PodNetwork {
-  /** A path that leads to it, for other programs too. */
+  /** A path to the namespace that other processes can open too. */
   readonly path: string
   close(): void
 }
 
-/** Opens the network namespace of a pod; undefined where no process of it runs. @param uid - the pod's */
+/**
+ * Opens a pod's network namespace; undefined if the pod has no running process.
+ * @param uid - the pod's UID
+ */
 export function podNetwork(uid: string, processes = '/proc'): PodNetwork | undefined {
   const own = statSync(join(processes, 'self/ns/net')).ino
   const names = [uid, uid.replaceAll('-', '_')]
@@ -25,7 +29,7 @@ export function podNetwork(uid: string, processes = '/proc'): PodNetwork | undef
     if (!/^\d+$/.test(pid) || !isOfPod(pid)) continue
     const found = opened(join(processes, pid, 'ns/net'))
     if (found === undefined) continue
-    // The number may be another process by now, and nothing may be changed in the machine's own network.
+    // Check again, because the PID may have been reused. Never return the host's network namespace.
     if (isOfPod(pid) && fstatSync(found).ino !== own) {
       return { path: join(processes, String(process.pid), 'fd', String(found)), close: () => closeSync(found) }
     }
@@ -34,7 +38,7 @@ export function podNetwork(uid: string, processes = '/proc'): PodNetwork | undef
   return undefined
 }
 
-/** Empty for a process that has ended. */
+/** Returns an empty string if the process has exited. */
 function textOf(file: string): string {
   try {
     return readFileSync(file, 'latin1')

@@ -1,9 +1,9 @@
 /**
- * Leads the connections of injected pods to their proxies from outside of the pods, in clusters that allow pods no rights for that. One
- * runs on each node.
+ * The redirector: a per-node daemon that installs transparent proxy rules in pods' network namespaces, for clusters
+ * that do not grant pods NET_ADMIN. It takes the place of a CNI plugin.
  *
- * A pod asks for it before its programs begin, and waits until it is done. What is to be done stands in the pod itself, which Kubernetes
- * does not let anybody change; so whoever else asks changes nothing.
+ * A pod's init container requests the redirection and waits for it. The rules come from the pod's immutable spec, so a
+ * request from any other client cannot change them.
  */
 import { createServer, type IncomingMessage } from 'node:http'
 import { HanseError, type HostPort, type Logger, messageOf } from '#base'
@@ -17,23 +17,26 @@ import type { InjectablePod } from '../injection/pods.ts'
 import type { PodNetwork } from './pod-network.ts'
 
 const REQUEST_TIMEOUT_MS = 10_000
-/** Pods that begin on a node at once; others ask again. */
+/** Maximum number of pods being redirected at once; further pods retry. */
 const MAX_PODS = 64
 const POD = /^[a-z0-9-]{1,63}\/[a-z0-9.-]{1,253}$/
-/** What of a pod's own words is about its connections. */
+/** Matches the init container flags that configure traffic redirection. */
 const WORD = /^-(proxy-uid|ipv6|exclude-inbound-port|exclude-outbound-port|exclude-outbound-cidr|exclude-uid)=(.+)$/s
 
 export interface RedirectorDependencies {
   readonly api: Pick<KubeApi, 'get'>
-  /** The node of Kubernetes that this one is on. */
+  /** The Kubernetes node that this redirector runs on. */
   readonly node: string
   readonly networkOf: (uid: string) => PodNetwork | undefined
-  /** Does it in a network namespace, with the flags of `connect redirect-traffic`. @throws what is in the way */
+  /** Runs `connect redirect-traffic` with these flags in a network namespace; throws on failure. */
   readonly redirect: (namespace: string, flags: readonly string[]) => Promise<unknown>
   readonly log: Logger
 }
 
-/** Leads the connections of one pod to its proxy. @throws POD_NOT_HERE; what is in the way */
+/**
+ * Redirects one pod's traffic to its sidecar.
+ * @throws POD_NOT_HERE; the errors of `redirect`
+ */
 export async function redirectPod(pod: string, dependencies: RedirectorDependencies): Promise<void> {
   const { api, node, networkOf, redirect, log } = dependencies
   if (!POD.test(pod)) throw kubernetesError('POD_NOT_HERE', { pod, node })
@@ -48,13 +51,13 @@ export async function redirectPod(pod: string, dependencies: RedirectorDependenc
   if (network === undefined) throw kubernetesError('POD_NOT_HERE', { pod, node })
   try {
     await redirect(network.path, [`-proxy-inbound-port=${SIDECAR_PORTS.public}`, ...words])
-    log.info('the connections of a pod are led to its proxy', { pod })
+    log.info("redirected a pod's traffic to its sidecar", { pod })
   } finally {
     network.close()
   }
 }
 
-/** What the webhook has written into a pod about its connections; undefined where it is no such pod. */
+/** The redirection flags that the webhook wrote into the pod; undefined if the pod does not use transparent proxy. */
 function wordsOf(pod: InjectablePod | undefined): readonly string[] | undefined {
   if (pod?.metadata.annotations?.[MARKS.transparentProxyStatus] !== 'enabled') return undefined
   const own = pod.spec.initContainers?.find(({ name }) => name === INIT_CONTAINER)
@@ -62,7 +65,10 @@ function wordsOf(pod: InjectablePod | undefined): readonly string[] | undefined 
   return words.length === 0 ? undefined : words
 }
 
-/** Answers the pods of this node until it is told to end. @throws LISTEN_IN_USE, LISTEN_FAILED */
+/**
+ * Serves redirection requests from this node's pods until the signal aborts.
+ * @throws LISTEN_IN_USE, LISTEN_FAILED
+ */
 export async function runRedirector(
   at: HostPort,
   dependencies: RedirectorDependencies,
@@ -70,14 +76,14 @@ export async function runRedirector(
 ): Promise<void> {
   const underWay = new Set<string>()
   const answer = async ({ url = '', method }: IncomingMessage): Promise<{ status: number; text: string }> => {
-    // Anybody may ask for what is no URL at all.
+    // The request target is untrusted and may not be a valid URL.
     const asked = URL.parse(url, 'http://node')
     if (asked?.pathname === '/healthz') return { status: 200, text: 'ok' }
-    if (asked?.pathname !== '/redirect' || method !== 'POST') return { status: 404, text: 'there is nothing' }
+    if (asked?.pathname !== '/redirect' || method !== 'POST') return { status: 404, text: 'not found' }
     const pod = asked.searchParams.get('pod') ?? ''
-    // One pod cannot take the places of all others, however often it asks.
-    if (underWay.has(pod)) return { status: 503, text: 'the connections of this pod are being led to its proxy' }
-    if (underWay.size >= MAX_PODS) return { status: 503, text: 'too many pods begin at once' }
+    // One request per pod, so that a single pod cannot occupy all slots.
+    if (underWay.has(pod)) return { status: 503, text: 'redirection for this pod is already in progress' }
+    if (underWay.size >= MAX_PODS) return { status: 503, text: 'too many pods are starting at once' }
     underWay.add(pod)
     try {
       await redirectPod(pod, dependencies)
