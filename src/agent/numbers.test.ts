@@ -9,10 +9,10 @@ import { MAX_ABSENCE_MS } from './services/registry.ts'
 const MINUTE_MS = 60_000
 
 test('the pages have the times and limits of servers and their checks', () => {
-  assertSays('docs/operating/several-servers.md', [
+  assertSays('docs/operating/high-availability.md', [
     ['The leader holds a lease', `${LEASE_TTL_MS / 1000} seconds`],
-    ['A member of etcd whose server', `${MISSING_MS / MINUTE_MS} minute`],
+    ['An etcd member whose server', `${MISSING_MS / MINUTE_MS} minute`],
   ])
-  assertSays('docs/operating/health-checks.md', [['After an absence', `${MAX_ABSENCE_MS / MINUTE_MS} minutes`]])
-  assertSays('docs/operating/limits.md', [['| health checks that an agent runs', String(MAX_PROBES_AT_ONCE)]])
+  assertSays('docs/operating/health-checks.md', [['If the agent was down', `${MAX_ABSENCE_MS / MINUTE_MS} minutes`]])
+  assertSays('docs/operating/limits.md', [['| Concurrent health checks', String(MAX_PROBES_AT_ONCE)]])
 })

@@ -13,11 +13,11 @@ const count = (value: number) => value.toLocaleString('en')
 
 test('the page of limits has those of operations', () => {
   assertSays('docs/operating/limits.md', [
-    ['| a KV value |', `${DEFAULT_MAX_VALUE_BYTES / 1024} KiB`, `${MOST_VALUE_BYTES / 1024} KiB`],
-    ['| waiting blocking queries |', count(LIVE_LIMITS.parkedWaiters)],
-    ['| waiting blocking queries for one other', count(REMOTE_WAITS)],
-    ['| a transaction', `${MAX_TXN_OPERATIONS} operations`],
-    ['| a session', `${DEFAULT_MIN_TTL_MS / 1000} s to ${MAX_TTL_MS / HOUR_MS} h`],
-    ['| snapshots being saved', count(MAX_SNAPSHOTS)],
+    ['| KV value |', `${DEFAULT_MAX_VALUE_BYTES / 1024} KiB`, `${MOST_VALUE_BYTES / 1024} KiB`],
+    ['| Pending blocking queries |', count(LIVE_LIMITS.parkedWaiters)],
+    ['| Pending blocking queries per remote', count(REMOTE_WAITS)],
+    ['| Transaction', `${MAX_TXN_OPERATIONS} operations`],
+    ['| Session', `${DEFAULT_MIN_TTL_MS / 1000} s to ${MAX_TTL_MS / HOUR_MS} h`],
+    ['| Concurrent snapshot saves', count(MAX_SNAPSHOTS)],
   ])
 })

@@ -232,7 +232,7 @@ test('two blocks need a cluster of Kubernetes, and no other does', () => {
 })
 
 test('what several servers need is valid configuration', async () => {
-  open('several-servers.md')
+  open('high-availability.md')
   const validated = async (language: string, beginning: string) => {
     const file = `/etc/hanse/several.${language}`
     await save(dc1, file, language, beginning)

@@ -16,17 +16,17 @@ const count = (value: number) => value.toLocaleString('en')
 
 test('the page of limits has those of connections, waits, transactions and certificates', () => {
   assertSays('docs/operating/limits.md', [
-    ['| HTTP connections of one client', count(DEFAULT_MAX_CONNECTIONS_PER_CLIENT)],
-    ['| connections that have sent no request', count(MAX_PENDING_CONNECTIONS)],
-    ['| the wait of a blocking query', `${DEFAULT_WAITS.maxMs / MINUTE_MS} minutes`],
-    ['| a transaction', `${DEFAULT_TXN_MAX_BYTES / 1024} KiB`, count(MAX_TRANSACTION_KEYS)],
-    ['| leaf certificates', count(MAX_LEAFS)],
+    ['| HTTP connections per client', count(DEFAULT_MAX_CONNECTIONS_PER_CLIENT)],
+    ['| Connections that have not sent a request', count(MAX_PENDING_CONNECTIONS)],
+    ['| Wait time of a blocking query', `${DEFAULT_WAITS.maxMs / MINUTE_MS} minutes`],
+    ['| Transaction', `${DEFAULT_TXN_MAX_BYTES / 1024} KiB`, count(MAX_TRANSACTION_KEYS)],
+    ['| Cached leaf certificates', count(MAX_LEAFS)],
   ])
 })
 
 test('the page of the mesh says for how long a sidecar goes on without new rules', () => {
   assertSays('docs/operating/service-mesh.md', [
-    ['| the agent refuses', `${GRACE_MS.refused / MINUTE_MS} minute`],
-    ['| the agent does not answer', `${GRACE_MS.unreachable / MINUTE_MS / 60} hours`],
+    ['| The agent denies', `${GRACE_MS.refused / MINUTE_MS} minute`],
+    ['| The agent is unreachable', `${GRACE_MS.unreachable / MINUTE_MS / 60} hours`],
   ])
 })
