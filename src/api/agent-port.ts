@@ -1,10 +1,10 @@
 /**
- * What the HTTP API needs of the agent it runs in: everything under /v1/agent, and what only the agent can know.
+ * The interface between the HTTP API and its agent: everything under /v1/agent, and other agent-local data.
  *
- * agent/ implements it; the API turns requests into these calls, and their results into Consul's JSON. Services and checks have
- * the catalog's form (`NodeService`, `HealthCheck`); the API makes the agent's of them (null tags as [], content hash,
- * datacenter). Definitions come checked (definition-rules.ts). Of an error, the message becomes the body and the status that of
- * the answer.
+ * agent/ implements it. The API maps requests to these calls and their results to Consul's JSON. Services and checks
+ * use the catalog types (`NodeService`, `HealthCheck`), which the API converts to the agent format (null tags as [],
+ * content hash, datacenter). Definitions are already validated (definition-rules.ts). An error's message and status
+ * become the response's body and status.
  */
 import type { LogListener, Metrics } from '#base'
 import type {
@@ -37,7 +37,10 @@ export interface AgentMember {
   readonly DelegateCur: number
 }
 
-/** The answer of /v1/agent/self: `Config` whole, of the rest what the agent has. Secrets stand as "hidden". */
+/**
+ * The response of /v1/agent/self. `Config` is complete, and the other sections contain what the agent supports. Secrets
+ * appear as "hidden".
+ */
 export interface AgentSelf {
   readonly Config: {
     readonly Datacenter: string
@@ -54,7 +57,7 @@ export interface AgentSelf {
   readonly Member: AgentMember
   readonly Stats: Readonly<Record<string, Readonly<Record<string, string>>>>
   readonly Meta: Readonly<Record<string, string>>
-  /** Where Envoy gets its configuration; -1 stands for a port that is not open. */
+  /** The xDS ports for Envoy; -1 means that a port is disabled. */
   readonly xDS?: {
     readonly SupportedProxies: { readonly envoy: readonly string[] }
     readonly Port: number
@@ -73,19 +76,22 @@ export interface AgentVersion {
 /** The three states of a health check. */
 export type CheckStatus = 'passing' | 'warning' | 'critical'
 
-/** Throws where the caller may not register something. It gets the records as they would be stored, before anything changes. */
+/**
+ * ACL check for a registration; throws if it is denied. It receives the records as they would be stored, before
+ * anything changes.
+ */
 export type Judge = (registration: Registration) => void
 
 /** The services and checks that are registered with an agent. */
 export interface AgentServices {
-  /** Local services. Changes come with a new object: the same reference means the same content. */
+  /** Returns the local services. They are immutable, so the same reference means the same content. */
   services(): readonly NodeService[]
   service(id: string): NodeService | undefined
-  /** A local service as its proxy runs: with what config entries say. The watch fires when they may say something else. */
+  /** Returns a local service with config entries merged in. The watch fires when those entries may have changed. */
   configured(id: string): { readonly service: NodeService; readonly watch: Watch } | undefined
-  /** Calls back at each change of a local service or check, until the returned function is called. */
+  /** Calls back on every change to a local service or check, until the returned function is called. */
   onServiceChange(callback: () => void): () => void
-  /** Local checks (also those of services), with `Interval`, `Timeout` and `Type` filled in. */
+  /** Returns the local node and service checks, with `Interval`, `Timeout` and `Type` filled in. */
   checks(): readonly HealthCheck[]
   check(id: string): HealthCheck | undefined
 
@@ -99,33 +105,33 @@ export interface AgentServices {
   registerCheck(definition: AgentCheckDefinition, judge: Judge): Promise<void>
   /** Rejects with 404 `Unknown check ID "x". Ensure that the check ID is passed, not the check name.` */
   deregisterCheck(id: string): Promise<void>
-  /** Rejects with the 404 above, or 500 `CheckID "x" does not have associated TTL`. Output is cut by the agent. */
+  /** Rejects with the 404 above, or 500 `CheckID "x" does not have associated TTL`. The agent truncates the output. */
   updateTtl(id: string, status: CheckStatus, output: string): Promise<void>
   nodeMaintenance(enable: boolean, reason: string): Promise<void>
   /** Rejects with 404 as deregisterService(). */
   serviceMaintenance(id: string, enable: boolean, reason: string): Promise<void>
 }
 
-/** What the HTTP API needs of the agent that it stands beside: its members, services, checks and events. */
+/** The agent as seen by the HTTP API: its members, services, checks and events. */
 export interface AgentPort {
   readonly nodeName: string
   readonly datacenter: string
-  /** Whether checks that run programs may be registered by HTTP (`enable_script_checks`). */
+  /** Whether script checks may be registered over HTTP (`enable_script_checks`). */
   readonly remoteScriptChecks: boolean
 
   self(): Promise<AgentSelf>
   version(): AgentVersion
-  /** Facts about the machine: Memory, CPU, Host, Disk, CollectionTime, Errors. */
+  /** Returns host information: Memory, CPU, Host, Disk, CollectionTime, Errors. */
   host(): Readonly<Record<string, unknown>>
   readonly metrics: Metrics
-  /** `telemetry.prometheus_retention_time`; metrics are given as Prometheus text only where it is above 0. */
+  /** `telemetry.prometheus_retention_time`. The Prometheus format is served only if it is above 0. */
   readonly prometheusRetentionMs: number
 
-  /** Members of the LAN pool, or of the WAN pool (none on a client agent), in the order they became known. */
+  /** Lists the members of the LAN pool, or of the WAN pool (none on a client agent), in discovery order. */
   members(options: { readonly wan: boolean }): readonly AgentMember[]
-  /** Resolves once at least one address has answered; else rejects with what each said. */
+  /** Resolves once at least one address has responded; otherwise rejects with the error of each. */
   join(address: string, options: { readonly wan: boolean }): Promise<void>
-  /** Leaves both pools; the process ends some time after it resolved. */
+  /** Leaves both pools. The process exits shortly after this resolves. */
   leave(): Promise<void>
   /** Rejects with "agent: No node found with name 'x'". */
   forceLeave(node: string, options: { readonly prune: boolean; readonly wan: boolean }): Promise<void>
@@ -134,8 +140,8 @@ export interface AgentPort {
   readonly local: AgentServices
 
   /**
-   * The leaf certificate of a service with its key, once its index is above `minIndex` or the wait is over. Rejects
-   * while there is no authority.
+   * Returns a service's leaf certificate and key, blocking until its index exceeds `minIndex` or the wait times out.
+   * Rejects while there is no CA.
    */
   leaf(
     service: string,
@@ -143,25 +149,31 @@ export interface AgentPort {
       readonly minIndex: number
       readonly waitMs: number
       readonly signal: AbortSignal
-      /** Who asks. The agent keeps a limited number of leafs, of which each asker has its share. */
+      /** The client's key. The agent caches a limited number of leaf certificates, shared fairly between clients. */
       readonly asker: string
     },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
 
-  /** See Rulesets.get() of rulesets/. */
+  /** See Rulesets.get() in rulesets/. */
   proxyRuleset(name: ProxyName, options: RulesetOptions): Promise<RulesetAnswer>
-  /** A sidecar of this agent stops: it counts as critical until one asks for its ruleset again. */
+  /** Reports that a local sidecar is stopping. It counts as critical until a proxy requests its config again. */
   proxyStops(proxyId: string, token: string): Promise<void>
 
-  /** The user events that reached this agent and are meant for it, the oldest first. */
+  /** The user events that this agent received and that match it, oldest first. */
   readonly events: { list(): readonly UserEvent[]; onEvent(callback: () => void): () => void }
 
   /** Feeds log lines to a listener until the returned function is called. */
   monitor(listener: LogListener): () => void
-  /** How a server of the datacenter sees the federation: FederationStatus of federation/. Rejects callers that may not know. */
+  /**
+   * Returns the federation as seen by a server of the datacenter (FederationStatus in federation/). Rejects
+   * unauthorized clients.
+   */
   federationStatus(datacenter: string, caller: CallOptions): object | Promise<object>
-  /** The proxies that follow the servers of a datacenter. Rejects callers that may not know, and for a datacenter of Consul. */
+  /**
+   * Lists the proxies connected to a datacenter's servers. Rejects unauthorized clients, and fails for a Consul
+   * datacenter.
+   */
   followingProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
-  /** Takes what a mesh gateway tells of its traffic. Rejects callers that may not register that gateway. */
+  /** Accepts a mesh gateway's traffic report. Rejects clients that may not register that gateway. */
   gatewayTraffic(report: GatewayTrafficRequest, caller: CallOptions): Promise<unknown>
 }

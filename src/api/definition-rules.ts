@@ -1,7 +1,8 @@
 /**
- * What a service or check definition must satisfy before the agent takes it, with the texts that Consul's clients see.
+ * Validation of service and check definitions, with the error texts that Consul's clients expect.
  *
- * For request bodies and for files alike: shapes are read by the codec, this says whether they make sense.
+ * It applies to both request bodies and configuration files. The codec parses them, and this file checks their
+ * semantics.
  */
 import { ipToBytes } from '#base'
 import {
@@ -24,13 +25,13 @@ const RESERVED_META_PREFIX = 'consul-'
 const GATEWAY_META = new Set(['consul-wan-federation'])
 const GATEWAY_KINDS = new Set(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
 
-/** What this agent allows in definitions of services and checks. */
+/** Agent settings that affect the validation of service and check definitions. */
 export interface DefinitionRules {
-  /** Checks that run programs are taken. */
+  /** Whether script checks are allowed. */
   readonly scripts: boolean
 }
 
-/** Refuses a service that could not be registered. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
+/** Validates a service definition. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
 export function validateServiceDefinition(service: AgentServiceDefinition, rules: DefinitionRules): void {
   if (service.Name === '') throw invalid('Missing service name')
   if (isAnyAddress(service.Address)) throw invalid('Invalid service address')
@@ -50,13 +51,13 @@ export function checksOf(service: AgentServiceDefinition): AgentCheckType[] {
   ) as AgentCheckType[]
 }
 
-/** Refuses a check that could not be registered. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
+/** Validates a check definition. @throws HanseError INVALID_DEFINITION, SCRIPTS_DISABLED */
 export function validateCheckDefinition(check: AgentCheckDefinition, rules: DefinitionRules): void {
   if (check.Name === '') throw invalid('Missing check name')
   validateType(check, rules)
 }
 
-/** Names of systemd's units. `systemctl` would take others for options or patterns. */
+/** Valid systemd unit names. `systemctl` would interpret anything else as an option or a pattern. */
 const UNIT_NAME = /^[A-Za-z0-9:_.\\@][A-Za-z0-9:_.\\@-]{0,255}$/
 const STATUSES = new Set(['', 'passing', 'warning', 'critical'])
 
@@ -115,22 +116,24 @@ function portProblems({ Port, Ports, Proxy: sidecar }: AgentServiceDefinition): 
   return [
     ...namedPortProblems('Ports', ports),
     ...namedPortProblems('Proxy.LocalServicePorts', sidecar?.LocalServicePorts ?? []),
-    ...(usual && Port !== 0 && Port !== usual.Port ? ['Port must be the default one of Ports, or be left out'] : []),
+    ...(usual && Port !== 0 && Port !== usual.Port ? ['Port must equal the default port in Ports, or be omitted'] : []),
   ]
 }
 
 function namedPortProblems(where: string, ports: readonly ServicePort[]): string[] {
   const names = ports.map(({ Name }) => Name)
   const problems: string[] = []
-  if (ports.length > MAX_PORTS) problems.push(`${where} may have ${MAX_PORTS} ports at most`)
+  if (ports.length > MAX_PORTS) problems.push(`${where} may have at most ${MAX_PORTS} ports`)
   const wrong = names.find((name) => !isPortName(name))
   if (wrong !== undefined) {
-    problems.push(`${where}: the name ${JSON.stringify(wrong)} may only have a-z, 0-9 and hyphens inside, at most 63`)
+    problems.push(
+      `${where}: the name ${JSON.stringify(wrong)} must be at most 63 characters of a-z, 0-9 and inner hyphens`,
+    )
   }
   const twice = names.find((name, index) => names.indexOf(name) !== index)
-  if (twice !== undefined) problems.push(`${where}: the name ${JSON.stringify(twice)} is there twice`)
+  if (twice !== undefined) problems.push(`${where}: the name ${JSON.stringify(twice)} is used twice`)
   if (ports.some(({ Port }) => Port < 1 || Port > 65_535)) problems.push(`${where}: a port must be between 1 and 65535`)
-  if (ports.filter((each) => each.Default).length > 1) problems.push(`${where}: only one port can be the default one`)
+  if (ports.filter((each) => each.Default).length > 1) problems.push(`${where}: only one port can be the default`)
   return problems
 }
 

@@ -1,7 +1,7 @@
 /**
- * Errors of the HTTP API and DNS: what a request got wrong before any operation saw it.
+ * Errors of the HTTP API and DNS: invalid requests that are rejected before they reach an operation.
  *
- * Texts that Consul's clients match on are byte for byte those of Consul.
+ * Texts that Consul's clients match on are identical to Consul's, byte for byte.
  */
 import { errorTable } from '#base'
 
@@ -19,8 +19,8 @@ export const apiError = errorTable({
   BAD_BODY: { status: 400, message: ({ problem }: { problem: string }) => `Request decode failed: ${problem}` },
   TOO_MANY_CHUNKS: {
     status: 400,
-    message: ({ limit }: { limit: number }) => `Request body comes in too many chunks, the most is ${limit}`,
-    hint: () => 'Send the body with its length, or write it through a buffer',
+    message: ({ limit }: { limit: number }) => `Request body has too many chunks: the limit is ${limit}`,
+    hint: () => 'Send the body with a Content-Length, or buffer the writes',
   },
   BODY_TOO_LARGE: {
     status: 413,
@@ -47,7 +47,7 @@ export const apiError = errorTable({
   WRITE_REFUSED: {
     status: 403,
     message: () => 'Access is restricted',
-    hint: () => 'The address of the caller is not in "http_config.allow_write_http_from"',
+    hint: () => 'The client address is not in "http_config.allow_write_http_from"',
   },
   TOO_MANY_CONNECTIONS: {
     status: 429,
@@ -74,16 +74,19 @@ export const apiError = errorTable({
     status: 404,
     message: ({ name }: { name: string }) => `Peering not found for ${JSON.stringify(name)}`,
   },
-  PEERING_UNSUPPORTED: { status: 501, message: () => 'Cluster peering is not served' },
+  PEERING_UNSUPPORTED: { status: 501, message: () => 'Cluster peering is not supported' },
   SEGMENTS_UNSUPPORTED: {
     status: 500,
     message: () => 'Network segments are not supported in this version of Consul',
   },
   SAMENESS_UNSUPPORTED: { status: 500, message: () => 'sameness groups are not supported in consul CE' },
   KEYRING_REFUSED: { status: 500, message: ({ text }: { text: string }) => text },
-  DNS_MESSAGE: { status: 400, message: ({ problem }: { problem: string }) => `Decode DNS message: ${problem}` },
+  DNS_MESSAGE: {
+    status: 400,
+    message: ({ problem }: { problem: string }) => `Failed to decode DNS message: ${problem}`,
+  },
   NOT_READY: {
     status: 503,
-    message: () => 'This server does not know a leader yet',
+    message: () => 'This server has no known leader yet',
   },
 })

@@ -1,6 +1,6 @@
 /**
- * For tests: two datacenters with real state and endpoints, joined by a router in memory; an agent that has nothing of
- * its own; HTTP asked over a socket.
+ * Test fixture: two datacenters with real state and endpoints, connected by an in-memory router, plus a stub agent and
+ * an HTTP client.
  */
 import { request } from 'node:http'
 import { Metrics, messageOf, seededRandom, silentLogger, systemClock } from '#base'
@@ -17,14 +17,14 @@ export interface Datacenter {
   readonly name: string
   readonly endpoints: Endpoints
   readonly state: State
-  /** User events that were fired here. */
+  /** User events fired in this datacenter. */
   readonly events: { readonly name: string; readonly payload: Buffer }[]
 }
 
 export interface TwoDatacenters {
   readonly dc1: Datacenter
   readonly dc2: Datacenter
-  /** Makes every call to this datacenter fail, or hang when `hang` is given. */
+  /** Makes every call to the named datacenter fail or hang. */
   fail(name: string, how: 'unreachable' | 'hang'): void
   close(): Promise<void>
 }
@@ -45,7 +45,7 @@ function keys(nodes: number) {
   return { list: answer, install: answer, use: refuse, remove: answer }
 }
 
-/** dc1 is the primary. @param options.waits - of dc1 alone, as `maxValueBytes` */
+/** Starts dc1, the primary, and dc2. @param options.waits - applies only to dc1, as does `maxValueBytes` */
 export async function twoDatacenters(
   options: { readonly acl?: Partial<AclPort>; readonly waits?: Waits; readonly maxValueBytes?: number } = {},
 ): Promise<TwoDatacenters> {
@@ -149,7 +149,7 @@ const MEMBER: AgentMember = {
   DelegateCur: 4,
 }
 
-/** An agent without local services: what the core of the API needs of one. Writes to it are refused. */
+/** Returns a stub agent with no local services, which rejects all writes. */
 export function emptyAgent(metrics = new Metrics()): AgentPort {
   const refuse = async () => {
     throw new Error('this agent takes nothing')
@@ -191,7 +191,7 @@ export function emptyAgent(metrics = new Metrics()): AgentPort {
       onServiceChange: () => () => {},
       checks: () => [],
       check: () => undefined,
-      // As every agent: who may not do it is told so first.
+      // Like a real agent, check ACLs first.
       registerService: async ({ ID, Name }, { judge }) => {
         const service = NodeService.of({ ID: ID || Name, Service: Name })
         judge({ services: [service], checks: [], held: { node: 's1', services: () => [], checks: () => [] } })
@@ -221,7 +221,10 @@ export interface ServedApi {
   close(): Promise<void>
 }
 
-/** The HTTP API of a datacenter at a port of loopback. @param options - what differs from an agent that has nothing */
+/**
+ * Serves a datacenter's HTTP API on a loopback port. @param options - overrides of the defaults, which use the stub
+ * agent
+ */
 export async function serveApi(endpoints: Endpoints, options: Partial<HttpApiOptions> = {}): Promise<ServedApi> {
   const base = { clock: systemClock, random: seededRandom(3), log: silentLogger, metrics: new Metrics() }
   const server = httpApi({ ...base, endpoints, agent: emptyAgent(), ...options })
@@ -235,7 +238,7 @@ export interface HttpReply {
   readonly body: Buffer
 }
 
-/** One exchange on a connection of its own. */
+/** Makes one HTTP request on a new connection. */
 export function ask(
   port: number,
   method: string,

@@ -1,5 +1,5 @@
 /**
- * The HTTP API: all routes on one server.
+ * Assembles all routes of the HTTP API into one server.
  */
 
 import { aclError } from '#acl'
@@ -46,21 +46,21 @@ export interface HttpApiOptions extends Omit<HttpServerOptions, 'routes' | 'acl'
   readonly random: Random
   readonly log: Logger
   readonly metrics: Metrics
-  /** `acl.tokens.default`: of requests that bring no token. */
+  /** `acl.tokens.default`, used for requests without a token. */
   readonly defaultToken?: () => string
-  /** Sets one of the agent's own tokens; false for a kind that there is not. */
+  /** Sets one of the agent's tokens. Returns false for an unknown kind. */
   readonly setAgentToken?: (kind: string, token: string) => boolean
-  /** `limits.txn_max_req_len`; the larger of it and the limit for a value counts. */
+  /** `limits.txn_max_req_len`. The effective limit is at least the KV value size limit. */
   readonly txnMaxBytes?: number
   /** `translate_wan_addrs`. */
   readonly translateWanAddresses?: boolean
-  /** Of DNS names; default "consul". */
+  /** The DNS domain; "consul" by default. */
   readonly domain?: string
   /** Whether the web interface is served. */
   readonly ui?: boolean
 }
 
-/** Puts the routes together; `listen()` on what it gives opens ports. */
+/** Creates the HTTP API server. Call its `listen()` to open ports. */
 export function httpApi(options: HttpApiOptions): HttpServer {
   const { endpoints, random, clock, agent } = options
   const { translateWanAddresses = false } = options
@@ -75,7 +75,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
   const { enabled, defaultPolicy } = endpoints.acl
   const allowLargeBody = async (token: string) => {
     const { allows } = await endpoints.rightsOf(token)
-    const reason = 'a large body is taken only with a token that may write something'
+    const reason = 'a large request body requires a token with write permissions'
     if (!allows.sendsLargeRequests()) throw aclError('PERMISSION_REFUSED', { reason })
   }
   const defaultToken = options.defaultToken ?? (() => '')

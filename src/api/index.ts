@@ -1,5 +1,6 @@
 /**
- * api/: HTTP /v1 and DNS, both ending in the endpoints; what an agent must offer for /v1/agent.
+ * api/: the HTTP /v1 API and DNS, both built on the RPC endpoints, and the interface that an agent implements for
+ * /v1/agent.
  */
 export type { AgentMember, AgentPort, AgentSelf, AgentVersion, CheckStatus, Judge } from './agent-port.ts'
 export {

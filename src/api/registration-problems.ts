@@ -1,9 +1,9 @@
 /**
- * Definitions that would not do what they say, and that Consul refuses: two upstreams on one port, a weight that is too large for
- * DNS, an address of the wrong family.
+ * Rejects service definitions that cannot work as specified, as Consul does: two upstreams on one port, a weight too
+ * large for DNS, or an address of the wrong family.
  *
- * What an earlier release took stays, and may be registered again: only a problem that the service did not have before is a
- * reason to refuse it.
+ * A service that an earlier release accepted remains and may be registered again. Only a problem that the service did
+ * not already have is rejected.
  */
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'
@@ -18,9 +18,9 @@ const MAX_WEIGHT = 65_535
 const FAMILY_BYTES = { ipv4: 4, ipv6: 16 } as const
 
 /**
- * Refuses a registration that brings a problem.
+ * Rejects a registration that introduces a new problem.
  *
- * @param before - the service as it is registered now
+ * @param before - the service as currently registered
  * @throws HanseError INVALID_DEFINITION
  */
 export function refuseNewProblem(service: Described, before: Described | undefined): void {

@@ -1,8 +1,8 @@
 /**
- * The web interface at `/ui/`: files that `scripts/build-ui.mjs` has made, served as they are.
+ * Serves the web interface at `/ui/` from the static files that `scripts/build-ui.mjs` builds.
  *
- * Whatever below `/ui/` names no file gets the page, which reads its own address. It is told which datacenter it comes from, and
- * asks the API for all else with the user's token: there is nothing here that a token must protect.
+ * Any other path under `/ui/` returns the single-page application, which does its own routing. The page is told its
+ * datacenter and fetches everything else from the API with the user's token, so nothing served here needs an ACL check.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { codeOf, HANSE_VERSION } from '#base'
@@ -13,10 +13,10 @@ import { gzipBytes, gzipHeaders } from './http/gzip.ts'
 import type { ApiRequest } from './http/request.ts'
 import { call, type Route } from './http/route.ts'
 
-/** In a checkout and in a release alike. */
+/** The same relative path in a checkout and in a release. */
 const BUILT = new URL('../../ui/built/', import.meta.url)
 const PAGE = 'index.html'
-/** Where the page has the facts of its server. */
+/** The placeholder in the page for the server's settings. */
 const FACTS = '{{facts}}'
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -27,7 +27,7 @@ const TYPES: Readonly<Record<string, string>> = {
   woff2: 'font/woff2',
 }
 
-/** Headers by which a browser runs and loads only what this server has sent, and shows the page in no frame. */
+/** Security headers: the browser loads only resources from this server and does not allow framing. */
 const SAFE: HeaderList = [
   'Content-Security-Policy',
   "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -39,7 +39,10 @@ const SAFE: HeaderList = [
   'Vary',
   'Accept-Encoding',
 ]
-/** The names of files hold a hash of what is in them; the page names them, and is asked for each time. */
+/**
+ * Asset names contain a content hash, so assets are cached forever. The page refers to them and is revalidated every
+ * time.
+ */
 const FOR_EVER: HeaderList = ['Cache-Control', 'public, max-age=31536000, immutable']
 const ASK_AGAIN: HeaderList = ['Cache-Control', 'no-cache']
 
@@ -58,7 +61,7 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
       version: HANSE_VERSION,
       entryKinds: entryKinds(),
     })
-    // A file that only an older page names is not found: answered with the page, it would be run as a script.
+    // An asset of an older page must be a 404. If the page were returned instead, the browser would run it as a script.
     const file = files.get(request.rest) ?? (request.rest.startsWith('assets/') ? undefined : files.get(PAGE))
     if (file === undefined) return notThere(files.has(PAGE))
     return /\bgzip\b/.test(request.header('accept-encoding') ?? '') ? file.zipped : file.plain
@@ -66,7 +69,7 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
   const toPage = call(() => ({ status: 307, headers: ['Location', '/ui/'], body: Buffer.alloc(0) }))
   const robots = call(() => ({ status: 200, headers: TEXT_TYPE, body: Buffer.from('User-agent: *\nDisallow: /\n') }))
   return [
-    // Search engines are to keep out.
+    // Keep search engines out.
     { pattern: '/robots.txt', methods: { GET: robots }, refuses: 'nothing' },
     { pattern: '/', methods: { GET: toPage }, refuses: 'nothing' },
     { pattern: '/ui', methods: { GET: toPage }, refuses: 'nothing' },
@@ -74,7 +77,7 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
   ]
 }
 
-/** What the forms for config entries need to know. */
+/** Returns the metadata that the config entry forms need. */
 function entryKinds(): object {
   const kinds = Object.entries(ENTRY_KINDS).map(([kind, { about, example, write }]) => [
     kind,
@@ -88,7 +91,7 @@ function notThere(isBuilt: boolean): Answer {
   return { status: 404, headers: [...TEXT_TYPE, ...SAFE], body: Buffer.from(text) }
 }
 
-/** Reads all files, each once as it is and once compressed. There are none where nothing was built. */
+/** Reads all files, both plain and gzipped. Returns none if the web interface is not built. */
 function readFiles(facts: object): ReadonlyMap<string, File> {
   const text = JSON.stringify(facts).replaceAll('&', '&amp;').replaceAll('"', '&quot;').replaceAll('<', '&lt;')
   return new Map(

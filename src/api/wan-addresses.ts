@@ -1,16 +1,16 @@
 /**
- * Addresses as other datacenters reach them: with `translate_wan_addrs`, a node or service elsewhere is shown at its WAN
- * address, where it has one. Inside its own datacenter it stays where it is.
+ * WAN address translation. With `translate_wan_addrs`, a node or service in another datacenter is reported at its WAN
+ * address, if it has one. Local addresses are unchanged.
  *
  * Source: the public configuration reference, `translate_wan_addrs`.
  */
 import type { CheckServiceNode, Node, NodeService, ServiceNode } from '#codec'
 import type { Endpoints } from '#endpoints'
 
-/** The tag of the address for other datacenters. */
+/** The tag of the WAN address. */
 const WAN = 'wan'
 
-/** What is told in every answer of a server that translates. */
+/** Header on every response from a server that translates addresses. */
 export const TRANSLATION_HEADER = { 'X-Consul-Translate-Addresses': 'true' }
 
 export interface TranslationContext {
@@ -19,7 +19,7 @@ export interface TranslationContext {
   readonly translateWanAddresses?: boolean
 }
 
-/** Whether an answer from a datacenter is to be translated; the empty name is our own. */
+/** Returns whether results from a datacenter must be translated. An empty name means the local datacenter. */
 export function isTranslated({ endpoints, translateWanAddresses }: TranslationContext, datacenter: string): boolean {
   return translateWanAddresses === true && datacenter !== '' && datacenter !== endpoints.datacenter
 }
@@ -38,7 +38,7 @@ export function instanceOverWan(instance: CheckServiceNode): CheckServiceNode {
   return { ...instance, Node: Node && nodeOverWan(Node), Service: Service && serviceOverWan(Service) }
 }
 
-/** An instance in the form of the catalog, which has node and service in one. */
+/** Translates a catalog `ServiceNode`, which combines node and service. */
 export function serviceNodeOverWan(instance: ServiceNode): ServiceNode {
   const wan = instance.ServiceTaggedAddresses?.[WAN]
   return {

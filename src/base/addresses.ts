@@ -1,18 +1,18 @@
 /**
- * Addresses as "host:port" text, with brackets round IPv6, and as the bytes that gossip carries.
+ * Parses and formats addresses: "host:port" text with bracketed IPv6, and the binary form that gossip uses.
  */
 import { isIP, isIPv4 } from 'node:net'
 
-/** An address that can be dialled. The host is a name or an IP address, IPv6 without its brackets. */
+/** A dialable address. The host is a name or an IP address, with IPv6 unbracketed. */
 export interface HostPort {
   readonly host: string
   readonly port: number
 }
 
 /**
- * Splits "host:port", "[v6]:port" or, when `defaultPort` is given, a bare host.
+ * Splits "host:port", "[v6]:port" or, if `defaultPort` is given, a bare host.
  *
- * @returns undefined when it is neither, or when the port is not 0..65535
+ * @returns undefined if the text is malformed or the port is outside 0..65535
  */
 export function parseHostPort(text: string, defaultPort?: number): HostPort | undefined {
   const bracketed = /^\[([^\]]+)\](?::(\d{1,5}))?$/.exec(text)
@@ -30,12 +30,12 @@ export function formatHostPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Returns whether a host stays on this machine. @param host - a name or an IP address, IPv6 without its brackets */
+/** Returns whether a host is a loopback address. @param host - a name or an IP address, with IPv6 unbracketed */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
 }
 
-/** An IP address as 4 or 16 bytes; undefined when `text` is no IP address. */
+/** Converts an IP address to 4 or 16 bytes. Returns undefined if `text` is not an IP address. */
 export function ipToBytes(text: string): Buffer | undefined {
   if (isIPv4(text)) return Buffer.from(text.split('.').map(Number))
   if (isIP(text) !== 6) return undefined
@@ -54,7 +54,7 @@ export function ipToBytes(text: string): Buffer | undefined {
   return bytes
 }
 
-/** 4 or 16 bytes as an IP address (an IPv4-mapped IPv6 address as IPv4); undefined for other lengths. */
+/** Formats 4 or 16 bytes as an IP address (IPv4-mapped IPv6 as IPv4). Returns undefined for other lengths. */
 export function bytesToIp(bytes: Uint8Array): string | undefined {
   const at = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (at.length === 4) return `${at[0]}.${at[1]}.${at[2]}.${at[3]}`
@@ -69,15 +69,15 @@ export function bytesToIp(bytes: Uint8Array): string | undefined {
   return `${before}::${text.slice(longest.index + longest[0].length).replace(/^:/, '')}`
 }
 
-/** One spelling for all that mean the same host: IP addresses in their shortest form, names in lower case. */
+/** Canonicalizes a host: IP addresses to their shortest form, names to lower case. */
 export function canonicalHost(host: string): string {
   const bytes = host.includes(':') ? ipToBytes(host) : undefined
   return (bytes && bytesToIp(bytes)) ?? host.toLowerCase()
 }
 
 /**
- * The network that one party usually has to itself, as a key to count by: an IPv4 address, the first 64 bits of an IPv6
- * address. Text that is no IP address is returned as it is.
+ * Returns the key for per-client limits: an IPv4 address, or the /64 prefix of an IPv6 address, which one party usually
+ * controls. Text that is not an IP address is returned unchanged.
  */
 export function networkOf(address: string): string {
   if (!address.includes(':')) return address

@@ -1,26 +1,26 @@
 /**
- * Pauses between attempts at something that fails: each longer than the last, up to a limit, and none quite alike, so that
- * many who wait for the same thing do not come back at the same moment.
+ * Exponential backoff with a cap and jitter, so that many clients waiting for the same thing do not retry at the same
+ * moment.
  */
 import { type Clock, sleep } from './clock.ts'
 import type { Random } from './random.ts'
 
-/** The shortest pause, which follows the first failure, and the longest that pauses grow to, before jitter. */
+/** The initial and maximum delay, before jitter. */
 export interface BackoffLimits {
   readonly minMs: number
   readonly maxMs: number
 }
 
 const GROWTH = 2
-/** The part of each pause that is left to chance. */
+/** The fraction of each delay that is randomized. */
 const JITTER_FRACTION = 0.3
 
-/** The pause after a failure that `failures` others came before, in milliseconds. Pure. */
+/** Returns the delay in milliseconds after a failure that follows `failures` earlier ones. */
 export function backoffMs({ minMs, maxMs }: BackoffLimits, failures: number, random: Random): number {
   return Math.min(maxMs, minMs * GROWTH ** failures) * (1 - JITTER_FRACTION * random.float())
 }
 
-/** Counts the failures of one repeated attempt and gives the pause after each; a success begins anew with `reset()`. */
+/** Counts consecutive failures and returns the delay after each. Call `reset()` after a success. */
 export class Backoff {
   readonly #limits: BackoffLimits
   readonly #dependencies: { readonly clock: Clock; readonly random: Random }
@@ -31,22 +31,22 @@ export class Backoff {
     this.#dependencies = dependencies
   }
 
-  /** How many pauses there were since the last success. */
+  /** The number of failures since the last success. */
   get failures(): number {
     return this.#failures
   }
 
-  /** Counts a failure. @returns the pause after it, in milliseconds */
+  /** Counts a failure. @returns the delay before the next attempt, in milliseconds */
   nextMs(): number {
     return backoffMs(this.#limits, this.#failures++, this.#dependencies.random)
   }
 
-  /** Waits for the next pause; ends early, without an error, when the signal is aborted. */
+  /** Sleeps for the next delay. Returns early, without an error, if the signal is aborted. */
   async pause(signal: AbortSignal): Promise<void> {
     await sleep(this.#dependencies.clock, this.nextMs(), signal).catch(() => undefined)
   }
 
-  /** Notes a success: the pause after the next failure is the shortest. */
+  /** Records a success, so that the next delay is the initial one. */
   reset(): void {
     this.#failures = 0
   }

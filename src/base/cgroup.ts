@@ -7,7 +7,7 @@
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 
-/** The lowest limits of a cgroup and its ancestors; infinite where there is none. */
+/** The lowest limits of a cgroup and its ancestors; infinite if there is no limit. */
 export interface CgroupLimits {
   /** CPU quota divided by its period; may be a fraction. */
   readonly cores: number
@@ -20,7 +20,7 @@ type ReadFile = (path: string) => string
 /** cgroup v1 reports "no limit" as a number near 2^63. */
 const NO_LIMIT_FROM = 2 ** 62
 
-/** Reads the limits as they are now: an operator or the kubelet can change them while the process runs. */
+/** Reads the current limits, which an operator or the kubelet can change while the process runs. */
 export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
   const cores = groupsOf('cpu', read).flatMap((group) => {
     const [quota, period] = read(`${group}/cpu.max`).split(' ')

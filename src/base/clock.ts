@@ -1,8 +1,8 @@
 /**
- * Time as a value that can be handed in: wall time, monotonic time and timers.
+ * An injectable clock: wall time, monotonic time and timers.
  *
- * Nothing outside base/ reads the process clock. Protocol cores take `now` as an argument; their drivers take a Clock,
- * so that simulations and tests run the same code on a clock that they move themselves.
+ * No code outside base/ reads the process clock. Pure protocol cores take `now` as an argument and their drivers take a
+ * Clock, so simulations and tests run the same code on a clock that they control.
  */
 import { Deadlines } from './deadlines.ts'
 
@@ -13,20 +13,26 @@ export interface Timer {
 
 /** The source of time and timers for everything outside base/: `systemClock` in a process, `ManualClock` in a test. */
 export interface Clock {
-  /** Wall time in milliseconds since 1970, for stamps that people and other machines read. */
+  /** Returns the Unix time in milliseconds, for timestamps that people and other machines read. */
   wallMs(): number
   /** Monotonic time in milliseconds, for deadlines and ages. Its zero is arbitrary. */
   nowMs(): number
-  /** Runs `task` once after `delayMs`, at the next turn if that is not positive. The timer does not keep the process alive. */
+  /**
+   * Runs `task` once after `delayMs`, or on the next tick if that is not positive. The timer does not keep the process
+   * alive.
+   */
   after(delayMs: number, task: () => void): Timer
   /** Runs `task` every `periodMs`. The timer does not keep the process alive. */
   every(periodMs: number, task: () => void): Timer
 }
 
-/** Gets what tasks throw. While it is not set, a task that throws ends the process, like any uncaught error. */
+/**
+ * Handler for errors thrown by timer tasks. While it is unset, such an error crashes the process like any uncaught
+ * error.
+ */
 let onFailure: ((thrown: unknown) => void) | undefined
 
-/** Has tasks of `systemClock` that throw reported, instead of letting them end the process. */
+/** Reports errors thrown by `systemClock` tasks instead of letting them crash the process. */
 export function reportFailedTasks(report: (thrown: unknown) => void): void {
   onFailure = report
 }
@@ -45,7 +51,7 @@ function runTask(task: () => unknown): void {
   }
 }
 
-/** The runtime's longest timer, 24 days; it runs the task of a longer one at once. */
+/** The longest timer that Node.js supports, 24 days. It fires longer timers immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
 /** The process clock. */
@@ -57,7 +63,7 @@ export const systemClock: Clock = {
       leftMs > MAX_TIMER_MS
         ? setTimeout(() => (handle = arm(leftMs - MAX_TIMER_MS)), MAX_TIMER_MS).unref()
         : setTimeout(runTask, leftMs, task).unref()
-    // The runtime warns of a negative delay.
+    // Node.js warns about a negative delay.
     let handle = arm(Math.max(0, delayMs))
     return { cancel: () => clearTimeout(handle) }
   },
@@ -77,7 +83,7 @@ export const systemClock: Clock = {
   },
 }
 
-/** Waits `delayMs`, or rejects with the signal's reason as soon as it is aborted. Keeps no process alive. */
+/** Waits `delayMs`, or rejects with the signal's reason as soon as it is aborted. Does not keep the process alive. */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) {
@@ -96,7 +102,7 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   })
 }
 
-/** Resolves when the signal is aborted; at once when it is already. */
+/** Resolves when the signal is aborted, or immediately if it already is. */
 export function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve()
@@ -104,7 +110,7 @@ export function aborted(signal: AbortSignal): Promise<void> {
   })
 }
 
-/** The promise, or the signal's reason as soon as it is aborted. */
+/** Settles like the promise, or rejects with the signal's reason as soon as it is aborted. */
 export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = () => reject(signal.reason)
@@ -114,7 +120,7 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promi
   })
 }
 
-/** A clock that stands still until `advance()` moves it; due timers run in the order of their deadlines. */
+/** A fake clock that moves only through `advance()`. Due timers run in deadline order. */
 export class ManualClock implements Clock {
   #now: number
   readonly #deadlines = new Deadlines()
@@ -146,7 +152,7 @@ export class ManualClock implements Clock {
     return { cancel: () => next.cancel() }
   }
 
-  /** Moves time forward by `ms`, running what falls due on the way. */
+  /** Advances time by `ms`, running the timers that become due. */
   advance(ms: number): void {
     const end = this.#now + ms
     for (let dueMs = this.#deadlines.nextMs(); dueMs <= end; dueMs = this.#deadlines.nextMs()) {

@@ -1,9 +1,9 @@
 /**
- * Timers of a pure core: tasks with a due time in a binary heap. Whoever drives the core asks when the next one is due
- * and runs what fell due; nothing here reads a clock.
+ * A timer queue for pure protocol cores, implemented as a binary heap. The driver polls for the next deadline and runs
+ * the due tasks; this module never reads a clock.
  */
 
-/** A task that waits for its time. */
+/** A handle for cancelling a scheduled task. */
 export interface Deadline {
   cancel(): void
 }
@@ -14,11 +14,11 @@ interface ScheduledTask {
   task: (() => void) | undefined
 }
 
-/** Cancelled entries may make up this part of the heap before it is cleaned. */
+/** The heap is compacted when cancelled entries exceed this fraction of it. */
 const MAX_CANCELLED_SHARE = 0.5
 const CLEAN_FROM_ENTRIES = 256
 
-/** Tasks by the time at which they are due. */
+/** A queue of tasks ordered by deadline. */
 export class Deadlines {
   #heap: ScheduledTask[] = []
   #order = 0
@@ -38,7 +38,7 @@ export class Deadlines {
     }
   }
 
-  /** When the next task is due; Infinity when there is none. */
+  /** Returns the next deadline, or Infinity if there is none. */
   nextMs(): number {
     while (this.#heap[0] !== undefined && this.#heap[0].task === undefined) {
       this.#pop()
@@ -47,7 +47,7 @@ export class Deadlines {
     return this.#heap[0]?.atMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Runs what is due at `nowMs`, earliest first. Tasks that these add for the same time run too. */
+  /** Runs the tasks due at `nowMs`, earliest first, including tasks that they schedule for the same time. */
   runDue(nowMs: number): void {
     while (this.nextMs() <= nowMs) {
       const task = this.#pop()?.task

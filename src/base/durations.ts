@@ -1,8 +1,8 @@
 /**
- * Durations as Go writes and reads them ("1h30m", "500ms", "1m0s"), in nanoseconds as they travel on the wire.
+ * Parses and formats Go durations ("1h30m", "500ms", "1m0s"). Values are in nanoseconds, as on the wire.
  */
 
-/** A number where that is exact, a bigint beyond 2^53 (104 days): what is stored is given back as it came. */
+/** A number while that is exact, and a bigint above 2^53 (104 days), so that stored values round-trip unchanged. */
 export type Nanoseconds = number | bigint
 
 const UNIT_NS: Readonly<Record<string, bigint>> = {
@@ -16,15 +16,15 @@ const UNIT_NS: Readonly<Record<string, bigint>> = {
   h: 3_600_000_000_000n,
 }
 
-/** The longest duration that Go and the wire can hold: 292 years. */
+/** The longest duration that Go and the wire format can represent: 292 years. */
 const MAX_NS = 2n ** 63n - 1n
-/** No duration needs so much text; longer ones would only cost time to read. */
+/** No valid duration needs more text, and longer input would only waste parsing time. */
 const MAX_TEXT = 128
 
 /**
- * Reads a Go duration, to the nanosecond.
+ * Parses a Go duration with nanosecond precision.
  *
- * @returns undefined when `text` is not a duration (a number without a unit is none, except "0") or above 292 years
+ * @returns undefined if `text` is not a duration (a unit is required, except for "0") or exceeds 292 years
  */
 export function parseNanoseconds(text: string): Nanoseconds | undefined {
   const negative = text.startsWith('-')
@@ -46,20 +46,23 @@ export function parseNanoseconds(text: string): Nanoseconds | undefined {
   return total > Number.MAX_SAFE_INTEGER ? signed : Number(signed)
 }
 
-/** The same as a number, which is close enough for settings and waits: beyond 104 days it is off by up to 512 ns. */
+/**
+ * Like `parseNanoseconds()`, but returns a number. That is precise enough for settings and timeouts: above 104 days it
+ * is off by up to 512 ns.
+ */
 export function parseDuration(text: string): number | undefined {
   const ns = parseNanoseconds(text)
   return ns === undefined ? undefined : Number(ns)
 }
 
-/** `value` with its last `digits` digits behind the decimal point, without zeros at the end. */
+/** Formats `value` with its last `digits` digits after the decimal point, without trailing zeros. */
 function decimal(value: bigint, digits: number): string {
   const text = value.toString().padStart(digits + 1, '0')
   const fraction = text.slice(-digits).replace(/0+$/, '')
   return fraction === '' ? text.slice(0, -digits) : `${text.slice(0, -digits)}.${fraction}`
 }
 
-/** Writes nanoseconds as Go does: "0s", "1.5ms", "1m0s", "72h0m0s". */
+/** Formats nanoseconds as Go does: "0s", "1.5ms", "1m0s", "72h0m0s". */
 export function formatDuration(ns: Nanoseconds): string {
   const signed = typeof ns === 'bigint' ? ns : BigInt(Math.round(ns))
   if (signed === 0n) return '0s'

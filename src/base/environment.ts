@@ -1,7 +1,9 @@
-/** The variables of this process, for programs that it starts. */
+/**
+ * Access to this process's environment variables, for child processes.
+ */
 import { env } from 'node:process'
 
-/** Returns the variables of this process as they are now, secrets among them; callers filter what they pass on. */
+/** Returns the current environment, including any secrets. Callers must filter what they pass on. */
 export function environment(): Readonly<NodeJS.ProcessEnv> {
   return env
 }

@@ -1,32 +1,32 @@
 /**
- * Errors that say what was wrong, where, and what to do.
+ * Structured errors with a code, an HTTP status, a message and a hint.
  *
- * Each part declares its errors in one table: code → how the message is made from facts, the HTTP status, a hint.
- * docs/errors.md lists every code with its message; `npm run check` holds both equal, and refuses a code that two tables declare.
- * Messages follow one form: the action, the value in quotes, a colon, the state now, no final period. The hint is the next step
- * for a person and is never part of the text that clients match on.
+ * Each module declares its errors in one table. docs/errors.md lists every code with its message; `npm run check` keeps
+ * the two in sync and rejects a code that two tables declare. A message names the failed action, the value in quotes
+ * and, after a colon, the reason, with no final period. The hint is the next step for a person and is never part of the
+ * text that clients match on.
  */
 
-/** The values that an error's message is made from. They are shown to clients, so no secret may be among them. */
+/** The values that an error's message is built from. They are shown to clients, so they must not include secrets. */
 export type ErrorFacts = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
 
 /** One row of an error table. */
 export interface ErrorRow<F extends ErrorFacts = ErrorFacts> {
-  /** HTTP status a client gets; 500 where Consul's clients expect it. */
+  /** The HTTP status; 500 wherever Consul's clients expect it. */
   readonly status: number
   readonly message: (facts: F) => string
   readonly hint?: (facts: F) => string
-  /** Nothing of the call was carried out, so that it may be made again, or elsewhere, and nothing is done twice. */
+  /** The call had no effect, so it is safe to retry, here or on another server. */
   readonly mayRepeat?: true
 }
 
-/** What every error of Hanse is: a code from a table, the facts, and a message made from them. */
+/** The class of all Hanse errors: a code from an error table, its facts, and the message built from them. */
 export class HanseError extends Error {
   readonly code: string
   readonly status: number
   readonly facts: ErrorFacts
   readonly hint: string | undefined
-  /** Whether the call that failed may be made again without doing anything twice. */
+  /** Whether the failed call is safe to retry. */
   readonly mayRepeat: boolean
 
   constructor(code: string, row: ErrorRow, facts: ErrorFacts, cause?: unknown) {
@@ -41,8 +41,8 @@ export class HanseError extends Error {
 }
 
 /**
- * Declares a table of errors and returns the function that makes them. Its `is()` tells them apart, and the type
- * checker refuses a code that the table does not have.
+ * Declares a table of errors and returns their factory function. Its `is()` tests for codes, and the type checker
+ * rejects a code that is not in the table.
  *
  * @example
  * export const netError = errorTable({
@@ -58,7 +58,7 @@ export function errorTable<T extends Record<string, ErrorRow<never>>>(table: T) 
   const isCode = (code: string): code is keyof T & string => Object.hasOwn(table, code)
   return Object.assign(make, {
     codes: Object.keys(table).filter(isCode),
-    /** Whether an error has one of these codes or, where none is named, any of this table. */
+    /** Returns whether an error has one of these codes, or any code of this table if none is given. */
     is: (thrown: unknown, ...codes: readonly (keyof T & string)[]): thrown is HanseError =>
       thrown instanceof HanseError && isCode(thrown.code) && (codes.length === 0 || codes.includes(thrown.code)),
   })
@@ -67,16 +67,16 @@ export function errorTable<T extends Record<string, ErrorRow<never>>>(table: T) 
 /** The union of the codes of an error table, or of several: `ErrorCode<typeof netError | typeof storeError>`. */
 export type ErrorCode<Table extends { readonly codes: readonly string[] }> = Table['codes'][number]
 
-/** The message of anything that was thrown. */
+/** Returns the message of any thrown value. */
 export function messageOf(thrown: unknown): string {
-  // A connection to a name with several addresses fails with such an error, whose own message is empty.
+  // Connecting to a name with several addresses fails with an AggregateError, whose own message is empty.
   if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(messageOf).join(', ')
   return thrown instanceof Error ? thrown.message : String(thrown)
 }
 
 /**
- * The `code` of a system error such as ECONNREFUSED, or of a HanseError, for logs; undefined where there is none. Errors of
- * a table are told apart by its `is()`.
+ * Returns the `code` of a system error such as ECONNREFUSED or of a HanseError, for logging, or undefined. Use a
+ * table's `is()` to test for its errors.
  */
 export function codeOf(thrown: unknown): string | undefined {
   if (typeof thrown !== 'object' || thrown === null || !('code' in thrown)) return undefined

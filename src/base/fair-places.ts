@@ -1,18 +1,17 @@
 /**
- * A bounded number of places that many want at once, shared so that nobody can take them from the others.
+ * A bounded set of slots, shared fairly so that no holder can starve the others.
  *
- * Whoever comes gets a place. When all are taken, somebody among those who hold the most gives up the oldest of theirs.
- * Holders are kept by how many places they have, in powers of two, so that nothing is searched: "the most" is true to
- * a factor of two.
+ * Every newcomer gets a slot. When all are taken, one of the holders with the most slots loses its oldest. Holders are
+ * bucketed by slot count in powers of two, so eviction needs no search and "the most" is accurate to a factor of two.
  */
 
 /** Enough for any count that fits into 32 bits. */
 const RANKS = 32
 
-/** Holds up to `limit` items by who took their places, and names the item that has to go when one more comes. */
+/** Holds up to `limit` items, grouped by holder, and picks the item to evict when another is added. */
 export class FairPlaces<T> {
   readonly limit: number
-  /** Each holder's places, the oldest first. */
+  /** Each holder's items, oldest first. */
   readonly #holders = new Map<string, Set<T>>()
   readonly #ranks: readonly Set<string>[] = Array.from({ length: RANKS }, () => new Set<string>())
   #taken = 0
@@ -34,8 +33,10 @@ export class FairPlaces<T> {
   }
 
   /**
-   * @param holder - who is to be treated fairly: an address, a token
-   * @returns the item that had to give up its place for this one; the caller ends it
+   * Takes a slot.
+   *
+   * @param holder - the key for fairness, such as an address or a token
+   * @returns the item that was evicted to make room, which the caller must close
    */
   take(holder: string, item: T): T | undefined {
     let places = this.#holders.get(holder)
@@ -49,7 +50,7 @@ export class FairPlaces<T> {
     return this.#taken > this.limit ? this.#giveUp() : undefined
   }
 
-  /** Gives a place back. @returns false when it was given up before */
+  /** Releases a slot. @returns false if the item was already evicted or released */
   leave(holder: string, item: T): boolean {
     const places = this.#holders.get(holder)
     if (!places?.delete(item)) return false
@@ -59,7 +60,7 @@ export class FairPlaces<T> {
     return true
   }
 
-  /** What would have to give up its place next. */
+  /** The item that would be evicted next. */
   get next(): T | undefined {
     return this.#holders.get(this.#greediest())?.values().next().value
   }
@@ -83,7 +84,7 @@ export class FairPlaces<T> {
   }
 }
 
-/** 0 for one place, 1 for two and three, 2 for four to seven; -1 for none. */
+/** Returns 0 for one slot, 1 for two or three, 2 for four to seven, and so on; -1 for none. */
 function rankOf(count: number): number {
   return 31 - Math.clz32(count)
 }

@@ -1,20 +1,20 @@
 /**
- * Work that many ask for, done a little per turn of the event loop, each asker in turn: whoever asks for thousands of things at
- * once waits for them, and nobody else does.
+ * A per-tick budget for starting tasks, shared round-robin between clients. A client that submits thousands of tasks
+ * delays only itself.
  */
 
-/** Lets a fixed number of tasks begin per turn of the event loop and queues the rest by who asked for them. */
+/** Starts a fixed number of tasks per event-loop tick and queues the rest by client. */
 export class FairTurns {
   readonly #perTurn: number
   readonly #waiting = new Map<string, (() => void)[]>()
   #begun = 0
 
-  /** @param perTurn - tasks per turn of the event loop; so many are begun at once */
+  /** @param perTurn - the number of tasks that may start per event-loop tick */
   constructor(perTurn: number) {
     this.#perTurn = perTurn
   }
 
-  /** @returns undefined when the turn has come at once, which is the usual case */
+  /** Waits until a task may start. @returns undefined if it may start immediately, which is the usual case */
   wait(asker: string): Promise<void> | undefined {
     if (this.#begun < this.#perTurn && this.#waiting.size === 0) {
       if (this.#begun++ === 0) setImmediate(() => this.#next())
@@ -33,7 +33,7 @@ export class FairTurns {
       const [first] = this.#waiting
       if (first === undefined) break
       const [asker, queue] = first
-      // An asker with more tasks goes behind the others.
+      // A client with more tasks moves to the back of the queue.
       this.#waiting.delete(asker)
       queue.shift()?.()
       if (queue.length > 0) this.#waiting.set(asker, queue)

@@ -1,13 +1,12 @@
 /**
- * How names are compared whose case does not matter: those of nodes, services and what is named after them.
+ * Case folding for case-insensitive names, such as node and service names.
  *
- * The tables that find records and the rules that grant access to them share this function: names that are equal to one of
- * them must not differ for the other.
+ * The state tables and the ACL rules share this function, so that they always agree on which names are equal.
  */
 
-/** Returns the same text for all spellings of a name. Prefixes stay prefixes, because rules have these, too. */
+/** Returns the case-folded form of a name. It preserves prefixes, which ACL prefix rules rely on. */
 export function foldCase(name: string): string {
-  // Sigma is the one letter whose lower case depends on its place in a word.
+  // Sigma is the only letter whose lower case depends on its position in a word.
   const lower = name.toLowerCase()
   return lower.includes('ς') ? lower.replaceAll('ς', 'σ') : lower
 }

@@ -1,5 +1,6 @@
 /**
- * base/: clock, chance, errors, log, metrics, durations, addresses. The only code that touches process globals.
+ * base/: clock, randomness, errors, logging, metrics, durations and addresses. It is the only code that touches process
+ * globals.
  */
 export {
   bytesToIp,

@@ -1,20 +1,20 @@
 /**
- * Log lines in the form that Consul users grep: time, [LEVEL], component, message, key=value pairs.
+ * Logging in Consul's format: time, [LEVEL], component, message and key=value pairs.
  *
- * A Logger writes to one LogSink, which filters by level, formats as text or JSON, and feeds `monitor` listeners with
- * their own level. Secrets never reach it: callers pass names, never values of tokens or keys.
+ * A Logger writes to a LogSink, which filters by level, formats as text or JSON, and feeds `monitor` listeners at their
+ * own levels. Callers must log only the names of tokens and keys, never their values.
  */
 
 import { visibleText } from './visible-text.ts'
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error'] as const
-/** How important a line is. A sink writes the lines of its own level and of all above it. */
+/** A log severity. A sink writes the lines at its own level and above. */
 export type LogLevel = (typeof LOG_LEVELS)[number]
 
-/** What is written behind the message as key=value; fields that are undefined are left out. */
+/** Fields written after the message as key=value. Undefined fields are omitted. */
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
-/** One line of the log before it is written as text or JSON. */
+/** A log entry before it is formatted as text or JSON. */
 export interface LogRecord {
   readonly wallMs: number
   readonly level: LogLevel
@@ -23,18 +23,18 @@ export interface LogRecord {
   readonly fields: LogFields
 }
 
-/** Writes lines for one component, whose name stands before each message. `LogSink.logger()` makes them. */
+/** Writes log lines for one component, whose name prefixes each message. Create it with `LogSink.logger()`. */
 export interface Logger {
   trace(message: string, fields?: LogFields): void
   debug(message: string, fields?: LogFields): void
   info(message: string, fields?: LogFields): void
   warn(message: string, fields?: LogFields): void
   error(message: string, fields?: LogFields): void
-  /** A logger for a part: `agent` → `agent.server`. */
+  /** Returns a logger for a subcomponent: `agent` → `agent.server`. */
   named(part: string): Logger
 }
 
-/** Reads a level as users write it ("INFO", "warn", "err"); undefined when it is none. */
+/** Parses a level such as "INFO", "warn" or "err". Returns undefined if it is invalid. */
 export function parseLogLevel(text: string): LogLevel | undefined {
   const lower = text.toLowerCase()
   if (lower === 'err') return 'error'
@@ -56,7 +56,7 @@ function textValue(value: string | number | boolean | null): string {
   return isPlain ? text : visibleText(JSON.stringify(text))
 }
 
-/** Writes a record as the line that Consul prints: time, [LEVEL], component, message and the fields in quotes if needed. */
+/** Formats a record as a Consul log line: time, [LEVEL], component, message and the fields, quoted if needed. */
 export function formatText(record: LogRecord): string {
   const pairs = Object.entries(record.fields)
     .filter(([, value]) => value !== undefined)
@@ -66,7 +66,7 @@ export function formatText(record: LogRecord): string {
   return `${new Date(record.wallMs).toISOString()} ${TAGS[record.level]} ${record.component}: ${record.message}${colon}${pairs}`
 }
 
-/** Writes a record as Consul does with `log_json`: one JSON object whose own keys begin with "@". */
+/** Formats a record as Consul does with `log_json`: one JSON object whose standard keys start with "@". */
 export function formatJson(record: LogRecord): string {
   return JSON.stringify({
     '@level': record.level,
@@ -77,7 +77,7 @@ export function formatJson(record: LogRecord): string {
   })
 }
 
-/** Somebody who reads the log of a running agent (`monitor`) and chooses a level and a format for that. */
+/** A subscriber to a running agent's log (`monitor`), with its own level and format. */
 export interface LogListener {
   readonly level: LogLevel
   readonly json: boolean
@@ -130,7 +130,7 @@ export class LogSink {
   }
 }
 
-/** Drops every line. It is for tests, and for tools that show errors themselves. */
+/** Discards every line. Used by tests, and by tools that report errors themselves. */
 export const silentLogger: Logger = {
   trace: () => {},
   debug: () => {},

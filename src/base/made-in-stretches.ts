@@ -1,33 +1,33 @@
 /**
- * Long lists, of which a few items change at a time, made into other lists: what was made of a stretch of items is used again wherever
- * the same items follow one another.
+ * Chunked memoization for transforming long lists in which few items change at a time. A chunk's output is reused
+ * wherever the same items appear in sequence.
  *
- * Items are told apart by identity. A list that comes out remembers its stretches, so that what is made of it again looks at no item of
- * those that are the same.
+ * Items are compared by identity. An output list remembers its chunks, so a further transformation skips unchanged
+ * chunks without reading their items.
  */
 
-/** The usual number of items in a stretch. One that grows is made anew at each change, up to twice this number. */
+/** The target number of items per chunk. A growing chunk is recomputed on each change, up to twice this size. */
 export const STRETCH_ITEMS = 64
 
 type Items = readonly object[]
 
-/** By first item: where lists were last divided, and into what. */
+/** The most recent chunk that starts with each item. */
 const stretchAt = new WeakMap<object, Items>()
-/** By list: what it was put together from. */
+/** The chunks that each output list was assembled from. */
 const stretchesOf = new WeakMap<Items, readonly Items[]>()
 
-/** What a function makes of lists. */
+/** Memoizes a list transformation chunk by chunk. */
 export class MadeInStretches<I extends object, O extends object> {
   readonly #make: (items: readonly I[]) => readonly O[]
-  /** By stretch. */
+  /** Memoized output per chunk. */
   readonly #made = new WeakMap<Items, readonly O[]>()
 
-  /** @param make - gets a list in stretches, however they are divided */
+  /** @param make - transforms one chunk; it must not depend on where the list is split */
   constructor(make: (items: readonly I[]) => readonly O[]) {
     this.#make = make
   }
 
-  /** All that is made of a list, in its order; frozen. */
+  /** Returns the transformed list, in order and frozen. */
   get(list: readonly I[]): readonly O[] {
     const made = divided(list).map((stretch) => {
       const known = this.#made.get(stretch)
@@ -43,7 +43,7 @@ export class MadeInStretches<I extends object, O extends object> {
 }
 
 function divided<I extends object>(list: readonly I[]): readonly (readonly I[])[] {
-  // What is known of a list, and of an item, has been made from such items.
+  // The casts are safe because the chunks recorded for a list or an item consist of items of the same type.
   const known = stretchesOf.get(list) as readonly (readonly I[])[] | undefined
   if (known) return known
   const stretches: (readonly I[])[] = []
@@ -60,7 +60,7 @@ function divided<I extends object>(list: readonly I[]): readonly (readonly I[])[
   return stretches
 }
 
-/** Before the next item that a stretch begins with, so that those after a change stay as they are. */
+/** Ends a chunk before the next item that already starts one, so that the chunks after a change stay the same. */
 function endOf(list: Items, from: number): number {
   const most = Math.min(from + 2 * STRETCH_ITEMS, list.length)
   for (let end = from + 1; end < most; end++) if (stretchAt.has(list[end]!)) return end

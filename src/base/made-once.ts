@@ -1,13 +1,13 @@
 /**
- * Remembers what was made of values that never change, by their identity: who has the same values gets the same result.
+ * Memoization keyed by the identity of immutable inputs: the same inputs give the same result object.
  */
 
-/** What a function made, for as long as the values are there that it was made of. */
+/** Memoizes a function's result for as long as its input objects are alive. */
 export class MadeOnce<T> {
   #byNext: WeakMap<object, MadeOnce<T>> | undefined
   #made: { readonly value: T } | undefined
 
-  /** @param inputs - all that `make` reads and that is not the same at each call */
+  /** @param inputs - everything that `make` reads and that can differ between calls */
   get(inputs: readonly object[], make: () => T): T {
     let place: MadeOnce<T> = this
     for (const input of inputs) place = place.#after(input)

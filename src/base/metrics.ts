@@ -1,10 +1,13 @@
 /**
- * Counters, gauges and samples, declared beside what they measure and read by /v1/agent/metrics.
+ * The metrics registry: counters, gauges and samples, recorded where they are measured and served by /v1/agent/metrics.
  *
- * Names are Consul's with the prefix "consul." (dashboards match on them); ours alone begin with "hanse.".
+ * Consul's metrics keep their "consul." names, which dashboards match on. Hanse-specific metrics start with "hanse.".
  */
 
-/** Tells apart the series of one name, as { method: "GET" } does. Each new combination of values is a new series. */
+/**
+ * Labels that distinguish the series of one metric, such as { method: "GET" }. Each combination of values is a separate
+ * series.
+ */
 export type Labels = Readonly<Record<string, string>>
 
 interface Series {
@@ -12,16 +15,19 @@ interface Series {
   readonly labels: Labels
 }
 
-/** How often something was counted since the start, and the sum of what was added. */
+/** A counter: the number of increments since startup, and their sum. */
 export interface CounterSeries extends Series {
   count: number
   sum: number
 }
 
-/** How many of the last values quantiles are calculated from. */
+/** The number of most recent values that quantiles are computed from. */
 const RECENT_VALUES = 128
 
-/** What is kept of measured values, mostly milliseconds: enough for their mean, standard deviation, and recent quantiles. */
+/**
+ * A summary of measured values, mostly milliseconds, from which the mean, standard deviation and recent quantiles are
+ * computed.
+ */
 export class SampleSeries implements Series {
   readonly name: string
   readonly labels: Labels
@@ -37,7 +43,7 @@ export class SampleSeries implements Series {
     this.labels = labels
   }
 
-  /** @param times - how often this value was measured */
+  /** @param times - how many times this value was observed */
   add(value: number, times = 1): void {
     for (let at = Math.max(0, times - RECENT_VALUES); at < times; at++) {
       this.#recent[(this.count + at) % RECENT_VALUES] = value
@@ -49,21 +55,21 @@ export class SampleSeries implements Series {
     if (value > this.max) this.max = value
   }
 
-  /** Returns the values after the first `count`, as far as they are still kept. */
+  /** Returns the values after the first `count`, as far as they are still retained. */
   after(count: number): readonly number[] {
     const from = Math.max(count, this.count - RECENT_VALUES)
     const at = (index: number) => this.#recent[index % RECENT_VALUES] ?? 0
     return Array.from({ length: Math.max(0, this.count - from) }, (_, offset) => at(from + offset))
   }
 
-  /** Returns the recent value that this share of the recent ones does not exceed; NaN without any. @param share - 0 to 1 */
+  /** Returns a quantile of the recent values, or NaN if there are none. @param share - 0 to 1 */
   quantile(share: number): number {
     const recent = this.#recent.slice(0, this.count).sort()
     return recent[Math.max(0, Math.ceil(share * recent.length) - 1)] ?? Number.NaN
   }
 }
 
-/** A value that goes up and down; only the last one is kept. */
+/** A gauge, which retains only its last value. */
 export interface GaugeSeries extends Series {
   value: number
 }
@@ -78,10 +84,10 @@ function keyOf(name: string, labels: Labels): string {
   return pairs.length === 0 ? name : `${name};${pairs.join(';')}`
 }
 
-/** Most series one registry holds; further ones are dropped and counted in `dropped`. */
+/** Maximum series per registry. Further series are dropped and counted in `dropped`. */
 export const MAX_SERIES = 10_000
 
-/** The registry of one agent: parts of the program write to it by name, and /v1/agent/metrics reads it. */
+/** An agent's metrics registry. Components write to it by name, and /v1/agent/metrics reads it. */
 export class Metrics {
   readonly counters = new Map<string, CounterSeries>()
   readonly gauges = new Map<string, GaugeSeries>()
@@ -112,20 +118,20 @@ export class Metrics {
     else if (!this.#full()) this.gauges.set(key, { name, labels, value })
   }
 
-  /** Forgets a gauge: what it measured is gone. */
+  /** Removes a gauge whose subject no longer exists. */
   dropGauge(name: string, labels = NO_LABELS): void {
     this.gauges.delete(keyOf(name, labels))
   }
 
-  /** Adds one observation, for times in milliseconds. */
+  /** Records one observation. Durations are in milliseconds. */
   sample(name: string, value: number, labels = NO_LABELS): void {
     this.samplesOf(name, labels)?.add(value)
   }
 
   /**
-   * Returns the series of a name, for callers that add to it so often that looking it up each time would cost too much.
+   * Returns a metric's series, for hot paths where a lookup per observation would be too expensive.
    *
-   * @returns undefined when the registry is full
+   * @returns undefined if the registry is full
    */
   samplesOf(name: string, labels = NO_LABELS): SampleSeries | undefined {
     const key = keyOf(name, labels)

@@ -1,14 +1,14 @@
 /**
- * Sets of networks as settings name them ("10.0.0.0/8"), and whether an address is in one.
+ * CIDR matching for the networks named in settings, such as "10.0.0.0/8".
  */
 import { BlockList, isIP } from 'node:net'
 
-/** Whether an address is in a set of networks. An IPv4 address may be written as IPv6 shows it ("::ffff:10.0.0.1"). */
+/** Returns whether an address is in a set of networks. IPv4-mapped addresses ("::ffff:10.0.0.1") are accepted. */
 export type InNetworks = (address: string) => boolean
 
 const bitsOf = (family: number): number => (family === 6 ? 128 : 32)
 
-/** Whether a text names a network: an address, a slash and the length of its prefix in bits. */
+/** Returns whether a text is a CIDR: an address, a slash and a prefix length. */
 export function isNetwork(text: string): boolean {
   const [address = '', bits = '', ...rest] = text.split('/')
   const family = isIP(address)
@@ -16,10 +16,10 @@ export function isNetwork(text: string): boolean {
 }
 
 /**
- * Makes the function that says whether an address is in one of these networks.
+ * Returns a function that tests whether an address is in any of these networks.
  *
- * @param networks - each a network as `isNetwork` takes it, or a single address
- * @returns undefined when none are named, which stands for everyone
+ * @param networks - CIDRs or single addresses
+ * @returns undefined for an empty list, which allows all addresses
  */
 export function networksOf(networks: readonly string[]): InNetworks | undefined {
   if (networks.length === 0) return undefined

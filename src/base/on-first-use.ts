@@ -1,8 +1,8 @@
 /**
- * What is worked out when it is first asked for, once for all who ask.
+ * Lazy initialization: computes a value on first use and memoizes it.
  */
 
-/** Returns a function that gives what `make` gave at the first call. */
+/** Returns a function that calls `make` once and then returns its cached result. */
 export function onFirstUse<T extends object>(make: () => T): () => T {
   let made: T | undefined
   return () => {

@@ -1,9 +1,9 @@
 /**
- * A pause that others may end early, because what it waits for may be there now.
+ * An interruptible sleep, for retry loops that can be woken early.
  */
 import { type Clock, sleep } from './clock.ts'
 
-/** Waits for a given time, and lets another part of the program end that wait with `end()`. */
+/** Sleeps for a given time, or until another component calls `end()`. */
 export class Pause {
   readonly #clock: Clock
   #end: () => void = () => {}
@@ -19,7 +19,7 @@ export class Pause {
     await sleep(this.#clock, delayMs, AbortSignal.any([signal, ended.signal])).catch(() => undefined)
   }
 
-  /** Ends the pause that is under way, if there is one. */
+  /** Ends the current sleep, if there is one. */
   end(): void {
     this.#end()
   }

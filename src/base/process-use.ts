@@ -1,6 +1,5 @@
 /**
- * What this process uses of its machine: memory, the time that it stands still for garbage collection, and that for which a thread
- * is busy.
+ * Resource usage of this process: memory, garbage collection pauses and event-loop utilization.
  */
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -8,10 +7,10 @@ import { PerformanceObserver, performance } from 'node:perf_hooks'
 
 const NS_PER_MS = 1e6
 
-/** How many threads can work at one time, as far as this process may use the machine. */
+/** The number of CPU cores available to this process. */
 export const CORES = availableParallelism()
 
-/** Resident memory of the whole process; undefined while it has no file descriptor left to find out. */
+/** Returns the process's resident memory, or undefined if there is no free file descriptor to read it with. */
 export function residentBytes(): number | undefined {
   try {
     return process.memoryUsage.rss()
@@ -20,7 +19,7 @@ export function residentBytes(): number | undefined {
   }
 }
 
-/** The process's limit of open files; infinite where the system does not report one. */
+/** Returns the process's open file limit, or infinity if the system does not report one. */
 export function openFileLimit(): number {
   try {
     const limit = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]
@@ -30,7 +29,7 @@ export function openFileLimit(): number {
   }
 }
 
-/** Returns a function that tells for which share of the time since its last call this thread was busy. */
+/** Returns a function that reports this thread's event-loop utilization since its previous call. */
 export function busyShare(): () => number {
   let before = performance.eventLoopUtilization()
   return () => {
@@ -41,7 +40,7 @@ export function busyShare(): () => number {
   }
 }
 
-/** Measures this process, pauses from the construction of this object on. */
+/** Measures memory use, and garbage collection pauses since this object was created. */
 export class ProcessUse {
   #pauseMs = 0
   #runs = 0
@@ -56,7 +55,7 @@ export class ProcessUse {
     this.#observer.observe({ entryTypes: ['gc'] })
   }
 
-  /** Returns the memory in use, and how long and how often garbage was collected since the construction. */
+  /** Returns the current memory use, and the total duration and count of garbage collections so far. */
   now(): { allocatedBytes: number; residentBytes: number; pauseNs: number; collections: number } {
     const { heapUsed, external, rss } = process.memoryUsage()
     return {

@@ -1,21 +1,22 @@
 /**
- * Runs a program to its end: without a shell, in a process group of its own, so that what it starts ends with it.
+ * Runs a child process to completion, without a shell and in its own process group, so that killing it also kills its
+ * descendants.
  *
- * What it prints goes to streams, of which FirstBytes keeps a bounded part. What it leaves running when it ends by itself is
- * neither waited for nor hurt: it may be a service that was started, and goes on printing.
+ * Its output goes to streams; FirstBytes retains a bounded prefix. Descendants that outlive a normal exit are neither
+ * awaited nor killed, because they may be services that keep writing output.
  */
 import { spawn } from 'node:child_process'
 import { Socket } from 'node:net'
 import { Writable } from 'node:stream'
 
-/** How long what a program has printed may take to arrive after its end, where others still hold its pipes. */
+/** How long to wait for remaining output after exit, if other processes still hold the pipes. */
 const LAST_WORDS_MS = 1_000
 
-/** Process groups that do not outlive this process, unless it is killed. */
+/** Process groups to kill when this process exits. That cannot happen if this process is itself killed. */
 const groups = new Set<number>()
 let isWatched = false
 
-/** Kills a process group if this process ends before it. @returns a function to call when the group has ended */
+/** Kills a process group when this process exits. @returns a function to call once the group has exited */
 export function endWithUs(group: number): () => void {
   groups.add(group)
   if (!isWatched) {
@@ -31,34 +32,36 @@ function killGroup(group: number, how: NodeJS.Signals): void {
   try {
     process.kill(-group, how)
   } catch {
-    // It is gone already.
+    // The group has already exited.
   }
 }
 
-/** What to run, with which variables and input, where its output goes, and how it is stopped. */
+/** The command, environment, input, output streams and termination settings of a child process. */
 export interface ProgramOptions {
-  /** The program and its arguments. Every user of the machine can read them: no secret is to be among them. */
+  /** The executable and its arguments. Every user on the host can read them, so they must not contain secrets. */
   readonly words: readonly string[]
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Given to its standard input; nothing unless said. */
+  /** Written to standard input; none by default. */
   readonly input?: string
   readonly stdout: Writable
   readonly stderr: Writable
-  /** Ends the program. */
+  /** Terminates the process. */
   readonly signal: AbortSignal
-  /** How long the program has between SIGTERM and SIGKILL, in milliseconds; with 0 it is killed at once. */
+  /** Grace period between SIGTERM and SIGKILL, in milliseconds. With 0 the process is killed immediately. */
   readonly graceMs: number
 }
 
-/** How a program ended. */
+/** How a child process exited. */
 export type ProgramEnd =
   | { readonly kind: 'exit'; readonly code: number }
-  /** Somebody killed it, we or another. */
+  /** It was killed by a signal, from this process or another. */
   | { readonly kind: 'signal'; readonly signal: string }
   /** It could not be started. */
   | { readonly kind: 'failure'; readonly reason: string }
 
-/** Starts a program and resolves with how it ended. It never rejects: a program that cannot start is a `failure`. */
+/**
+ * Starts a child process and resolves with how it exited. It never rejects: a process that cannot start is a `failure`.
+ */
 export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
   const { words, env, input, stdout, stderr, signal, graceMs } = options
   const [program = '', ...args] = words
@@ -71,13 +74,13 @@ export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
         stdio: [input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
       })
     } catch (error) {
-      // A NUL in a word, or words that are too long together.
+      // An argument contains NUL, or the argument list is too long.
       resolve({ kind: 'failure', reason: error instanceof Error ? error.message : String(error) })
       return
     }
     child.stdout?.pipe(stdout, { end: false })
     child.stderr?.pipe(stderr, { end: false })
-    // A program need not read what it is given.
+    // A child process need not read its input.
     child.stdin?.on('error', () => {})
     child.stdin?.end(input)
     let timer: NodeJS.Timeout | undefined
@@ -87,7 +90,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
     const isOver = child.pid === undefined ? undefined : endWithUs(child.pid)
     const killNow = () => {
       kill('SIGKILL')
-      // A process that left the group may hold the pipes open for ever.
+      // A process that left the group may hold the pipes open forever.
       timer = setTimeout(() => {
         for (const pipe of [child.stdout, child.stderr]) pipe?.destroy()
       }, LAST_WORDS_MS)
@@ -122,12 +125,12 @@ function endOf(code: number | null, killed: string | null): ProgramEnd {
   return killed === null ? { kind: 'exit', code: code ?? 0 } : { kind: 'signal', signal: killed }
 }
 
-/** Keeps the beginning of what is written to it, and counts the rest. */
+/** A stream that retains the first bytes written to it and counts the rest. */
 export class FirstBytes extends Writable {
   readonly #most: number
   readonly #chunks: Buffer[] = []
   #kept = 0
-  /** All that was written, in bytes. */
+  /** The total number of bytes written. */
   total = 0
 
   constructor(most: number) {
@@ -143,7 +146,7 @@ export class FirstBytes extends Writable {
     done()
   }
 
-  /** What was kept, as text without the white space at its end. */
+  /** The retained bytes as text, without trailing white space. */
   get text(): string {
     return Buffer.concat(this.#chunks).toString('utf8').trimEnd()
   }

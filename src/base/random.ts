@@ -1,5 +1,5 @@
 /**
- * Chance as a value that can be handed in. Production draws from the operating system; simulations from a seed.
+ * An injectable source of randomness. Production uses the operating system, and simulations use a seed.
  */
 import { randomBytes } from 'node:crypto'
 
@@ -9,18 +9,18 @@ export interface Random {
   float(): number
   /** Uniform integer in [0, below). */
   int(below: number): number
-  /** `length` unpredictable bytes (predictable from the seed in a simulation). */
+  /** Returns `length` cryptographically random bytes (deterministic in a simulation). */
   bytes(length: number): Buffer
 }
 
-/** Draws from the operating system for bytes, from the engine's generator for everything that is not a secret. */
+/** Uses the operating system for bytes, and Math.random() for values that are not secret. */
 export const systemRandom: Random = {
   float: () => Math.random(),
   int: (below) => Math.floor(Math.random() * below),
   bytes: (length) => randomBytes(length),
 }
 
-/** The same sequence for the same seed (mulberry32). Not for secrets. */
+/** Returns a deterministic generator (mulberry32). Do not use it for secrets. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0
   const float = () => {
@@ -38,7 +38,7 @@ export function seededRandom(seed: number): Random {
   }
 }
 
-/** A random UUID (version 4 layout) in lower case, as node IDs and session IDs are written. */
+/** Returns a random lower-case version 4 UUID, the format of node and session IDs. */
 export function uuid(random: Random = systemRandom): string {
   const bytes = random.bytes(16)
   bytes[6] = (bytes[6]! & 0x0f) | 0x40

@@ -1,43 +1,47 @@
 /**
- * Collects the garbage of a process at rest.
+ * Garbage collection for an idle process.
  *
- * What heartbeats leave behind outlives the young generation, a megabyte in a minute, and V8 does not look at it before the heap has
- * grown by many. A busy process gets there soon; one at rest would hold that memory nearly all the time.
+ * Heartbeats promote about a megabyte per minute to the old generation, and V8 does not collect it until the heap has
+ * grown by many megabytes. A busy process reaches that threshold soon, but an idle process would hold the garbage
+ * almost all the time.
  */
 import type { Clock, Timer } from './clock.ts'
 import { busyShare } from './process-use.ts'
 
 export const LOOK_MS = 30_000
-/** Up to this share of the time a process counts as resting. */
+/** A process is idle up to this event-loop utilization. */
 const REST_SHARE = 0.03
-/** Growth that is worth a collection. */
+/** Minimum heap growth that justifies a collection. */
 export const GARBAGE_BYTES = 2_097_152
 /**
- * Room for the code of a federated server that Envoys follow, and a small catalog. A collection stops the thread for a tenth of a
- * second or more, so larger heaps are left to V8, which collects in steps.
+ * Enough for the code of a federated server that serves Envoys, plus a small catalog. A forced collection blocks the
+ * thread for 100 ms or more, so larger heaps are left to V8's incremental collector.
  */
 export const MAX_HEAP_BYTES = 41_943_040
 
-/** The heap of this thread, and how busy that is. */
+/** This thread's heap and utilization. */
 export interface Heap {
   usedBytes(): number
-  /** Since the last call. */
+  /** Returns the event-loop utilization since the previous call. */
   busyShare(): number
   collect(): void
 }
 
-/** Undefined where Node was started without `--expose-gc`, which bin/hanse gives to servers. */
+/**
+ * Returns this thread's heap, or undefined if Node.js was started without `--expose-gc`, which bin/hanse passes for
+ * servers.
+ */
 export function ownHeap(): Heap | undefined {
   const { gc } = globalThis
   if (gc === undefined) return undefined
-  // Only this flavor gives memory back to the system, and makes the young generation small again.
+  // Only this flavor returns memory to the operating system and shrinks the young generation.
   const collect = () => void gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
   return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect }
 }
 
 /**
- * Returns a counter of short-lived buffers that collects the young generation after every `limitBytes`. V8 by itself lets tens of
- * megabytes of them pile up in each thread. Does nothing without `--expose-gc`.
+ * Returns a byte counter for short-lived buffers, which triggers a minor collection after every `limitBytes`. Left
+ * alone, V8 lets tens of megabytes of them pile up in each thread. Does nothing without `--expose-gc`.
  */
 export function youngCollector(limitBytes: number): (bytes: number) => void {
   let counted = 0
@@ -49,7 +53,7 @@ export function youngCollector(limitBytes: number): (bytes: number) => void {
   }
 }
 
-/** Collects whenever a small heap has grown and the thread has been at rest, until the timer is cancelled. */
+/** Collects garbage whenever a small heap has grown and the thread has been idle, until the timer is cancelled. */
 export function collectAtRest(heap: Heap, clock: Clock): Timer {
   let leastBytes = 0
   return clock.every(LOOK_MS, () => {

@@ -1,8 +1,8 @@
 /**
- * Memory that many fill together, bounded as a whole: when it is full, whoever fills the most has to let go of it.
+ * A memory budget shared by many holders. When it is exceeded, the largest holder is evicted.
  */
 
-/** Counts the bytes that each holder has in memory and names the largest holder when the sum is above the limit. */
+/** Tracks the bytes that each holder uses, and picks the largest holder when the total exceeds the limit. */
 export class SharedBytes<T> {
   readonly limitBytes: number
   readonly #held = new Map<T, number>()
@@ -17,9 +17,9 @@ export class SharedBytes<T> {
   }
 
   /**
-   * Sets how many bytes a holder has in memory; 0 removes it.
+   * Sets the number of bytes that a holder uses; 0 removes it.
    *
-   * @returns the holder that has to let go, which is then not counted; undefined while there is room
+   * @returns the evicted holder, which is no longer counted and must free its memory; undefined while there is room
    */
   hold(holder: T, bytes: number): T | undefined {
     this.#totalBytes += bytes - (this.#held.get(holder) ?? 0)
@@ -28,7 +28,7 @@ export class SharedBytes<T> {
     return this.#totalBytes > this.limitBytes ? this.#letGo() : undefined
   }
 
-  /** Searches all holders: that happens only above the limit, and frees as much as one holder can. */
+  /** Scans all holders. This happens only above the limit, and frees as much as a single eviction can. */
   #letGo(): T | undefined {
     let [most, largest]: [T | undefined, number] = [undefined, 0]
     for (const [holder, bytes] of this.#held) if (bytes > largest) [most, largest] = [holder, bytes]

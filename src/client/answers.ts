@@ -1,12 +1,12 @@
 /**
- * Shapes of answers that only the HTTP API has; those that servers also send to each other are in the codec.
+ * Schemas of the responses that exist only in the HTTP API. Schemas that are also used for RPC are in the codec.
  *
- * Another Hanse or an agent of Consul may have answered: what a shape does not name is skipped, and what an answer leaves out,
- * or says to be null, is empty.
+ * The response may come from another Hanse version or from a Consul agent, so unknown fields are skipped, and missing
+ * or null fields are read as empty.
  */
 import { bool, float, int, type Kind, list, map, pointer, string, struct, uint } from '#codec'
 
-/** A kind whose null, which Go writes for what has no items, is read as `empty()`. */
+/** Wraps a schema so that null, which Go writes for an empty collection, is read as `empty()`. */
 function emptyForNull<T>(kind: Kind<T | null>, empty: () => T): Kind<T> {
   return {
     ...kind,
@@ -16,17 +16,17 @@ function emptyForNull<T>(kind: Kind<T | null>, empty: () => T): Kind<T> {
   }
 }
 
-/** A list in an answer. It is never null. */
+/** A list schema that never yields null. */
 export const listOf = <T>(item: Kind<T>): Kind<readonly T[]> => emptyForNull(list(item), () => [])
 
-/** A map in an answer. It is never null. */
+/** A map schema that never yields null. */
 export const mapOf = <T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> => emptyForNull(map(item), () => ({}))
 
-/** What an agent says of itself, as far as it is looked at here. */
+/** The fields of /v1/agent/self that clients use. */
 export const AgentSelf = struct('Self', {
   Config: struct('Config', { Datacenter: string, PrimaryDatacenter: string, NodeName: string, Version: string }),
   Stats: mapOf(mapOf(string)),
-  /** Where Envoy gets its configuration; 0 or less stands for a port that is not open. */
+  /** The xDS ports for Envoy; 0 or less means that a port is disabled. */
   xDS: struct('xDS', { Port: int, Ports: struct('Ports', { Plaintext: int, TLS: int }) }),
 })
 export type AgentSelf = ReturnType<typeof AgentSelf.of>
@@ -46,7 +46,7 @@ const ReplicationType = struct('ReplicationType', {
   Unreadable: listOf(string),
 })
 
-/** One datacenter of a federation, as a server of one of them sees it. */
+/** The status of one federated datacenter, as seen by the responding server. */
 export const DatacenterStatus = struct('Datacenter', {
   Name: string,
   Primary: bool,
@@ -56,13 +56,13 @@ export const DatacenterStatus = struct('Datacenter', {
   Gateways: listOf(Gateway),
   Gossip: struct('Gossip', { Alive: int, Failed: int, Left: int }),
   RPC: struct('RPC', { OK: bool, LastSuccessSeconds: pointer(float), LastError: string, Since: string }),
-  /** What is copied from there; null where nothing is. */
+  /** Replication status by data type; null if nothing is replicated from this datacenter. */
   Replication: map(ReplicationType),
   Problems: listOf(Problem),
 })
 export type DatacenterStatus = ReturnType<typeof DatacenterStatus.of>
 
-/** A certificate of the datacenter that was asked, and when it ends. */
+/** A certificate of the queried datacenter, with its expiration. */
 export const CertificateStatus = struct('Certificate', {
   Kind: string,
   Name: string,
@@ -80,11 +80,11 @@ const history = {
   Changes: listOf(struct('Change', { At: string, Code: string, Message: string })),
   ChangesSince: string,
 }
-/** What the leader of a datacenter has gathered: the `History` of federation/ as it travels. */
+/** The history that a datacenter's leader has collected: the wire form of `History` in federation/. */
 export const History = struct('History', history)
 export type History = ReturnType<typeof History.of>
 
-/** The federation as a server sees it: the `FederationStatus` of federation/ as it travels. */
+/** The federation as seen by one server: the wire form of `FederationStatus` in federation/. */
 export const FederationStatus = struct('FederationStatus', {
   Datacenter: string,
   PrimaryDatacenter: string,
@@ -124,7 +124,7 @@ export const AutopilotState = struct('AutopilotState', {
 })
 export type AutopilotState = ReturnType<typeof AutopilotState.of>
 
-/** Why a call between two services works or not: the `CallDiagnosis` of troubleshoot/ as it travels. */
+/** The diagnosis of a call between two services: the wire form of `CallDiagnosis` in troubleshoot/. */
 export const CallDiagnosis = struct('CallDiagnosis', {
   Source: string,
   Destination: string,
@@ -137,7 +137,7 @@ export const CallDiagnosis = struct('CallDiagnosis', {
 })
 export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 
-/** Where the calls of a service go: the `ExplainedChain` of troubleshoot/ as it travels. */
+/** A service's routing, explained: the wire form of `ExplainedChain` in troubleshoot/. */
 export const ExplainedChain = struct('ExplainedChain', {
   Service: string,
   Datacenter: string,

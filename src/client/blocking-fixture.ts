@@ -1,5 +1,5 @@
 /**
- * For tests: a real HTTP server with one answer that changes, which blocking queries wait for as they do at an agent.
+ * Test fixture: a real HTTP server with one changeable response, which supports blocking queries like an agent.
  */
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -18,7 +18,7 @@ export class BlockingServer {
   #headers: http.OutgoingHttpHeaders = {}
   #version = ''
   #body = ''
-  /** Path and query of each question. */
+  /** The path and query string of each request. */
   readonly asked: string[] = []
   readonly client: HttpClient
 
@@ -40,7 +40,7 @@ export class BlockingServer {
     return new BlockingServer(server)
   }
 
-  /** Changes the answer, and sends it to all questions that wait and do not name its version. */
+  /** Changes the response and sends it to all blocked requests that have a different version. */
   set(body: string, headers: Readonly<Record<string, string>>, status = 200): void {
     this.#status = status
     this.#headers = headers
@@ -49,12 +49,12 @@ export class BlockingServer {
     this.#answer()
   }
 
-  /** Answers all questions that wait, as if their time were over. */
+  /** Responds to all blocked requests as if they had timed out. */
   timeOut(): void {
     this.#answer(true)
   }
 
-  /** Resolves when so many questions were asked. */
+  /** Resolves once `count` requests have been received. */
   async questions(count: number): Promise<void> {
     while (this.asked.length < count) {
       await new Promise<void>((resolve) => {

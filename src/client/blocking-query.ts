@@ -1,9 +1,9 @@
 /**
- * A blocking query: the answer now, then the next one as soon as there is another.
+ * Client side of a blocking query: yields the current response, then each changed response.
  *
- * The server holds each question back until its answer differs from the one that the question names, or until the time to
- * wait is over. A lower index than before is that of a server that began anew. Its answer is what is there now, so the next
- * question waits from that index as from any other.
+ * The server holds each request until its index or hash differs from the one in the request, or the wait times out. An
+ * index lower than before means that the server's state was reset. That response is still current, so the next request
+ * blocks on its index as usual.
  */
 import { type Clock, sleep } from '#base'
 import { clientError } from './errors.ts'
@@ -11,38 +11,40 @@ import type { ApiAnswer, HttpClient, Query } from './http-client.ts'
 import type { Question } from './questions.ts'
 
 const DEFAULT_WAIT = '300s'
-/** The least time between two questions when the answer is unchanged, for an agent that answers without waiting. */
+/** Minimum interval between requests when the response is unchanged, in case the agent does not block. */
 const UNCHANGED_MS = 1_000
 
-/** Asks once. It throws where the answer tells nothing, and as soon as nobody waits for the answer any more. */
+/** Makes one request. Throws if the response is unusable, and as soon as the query is cancelled. */
 export type Ask = (path: string, query: Query) => Promise<ApiAnswer>
 
-/** What is asked again and again: a path of the API, and how its answers are told apart. */
+/** A blocking query: an API path, and how changes to its response are detected. */
 export interface BlockingQuery {
   readonly path: string
   readonly query?: Query
-  /** How the server tells two answers apart: by their index, which is the default, or by a hash of the content. */
+  /** Whether the server blocks on the index (the default) or on a content hash. */
   readonly by?: 'index' | 'hash'
-  /** How long one question waits for another answer. */
+  /** The wait time of each request. */
   readonly wait?: string
 }
 
-/** An answer that differs from the one before, with the version that the next question names. */
+/** A changed response, with the version that the next request blocks on. */
 export interface BlockingAnswer {
   readonly answer: ApiAnswer
-  /** Its index or hash. As text, because the indexes of events use all 64 bits. */
+  /** The index or hash. It is a string because event indexes use all 64 bits. */
   readonly version: string
 }
 
-/** What a blocking query works with: the function that asks, a clock, and the signal that ends it. */
+/** The dependencies of a blocking query: the request function, a clock and an abort signal. */
 export interface BlockingDependencies {
   readonly ask: Ask
   readonly clock: Clock
-  /** Ends the query; `ask` has to end with it. */
+  /** Cancels the query. `ask` must also honor it. */
   readonly signal: AbortSignal
 }
 
-/** The answer now, and each that differs from the one before. @throws API_NO_INDEX; the signal's reason; what `ask` throws */
+/**
+ * Yields the current response and each changed response. @throws API_NO_INDEX; the signal's reason; errors from `ask`
+ */
 export async function* blockingAnswers(
   { path, query, by = 'index', wait = DEFAULT_WAIT }: BlockingQuery,
   { ask, clock, signal }: BlockingDependencies,
@@ -52,7 +54,7 @@ export async function* blockingAnswers(
     const askedMs = clock.nowMs()
     const answer = await ask(path, known === '' ? { ...query } : { ...query, [by]: known, wait })
     const version = versionOf(answer, by)
-    // Without one the next question would not wait.
+    // Without a version, the next request would not block.
     if (version === '') throw clientError('API_NO_INDEX', { path })
     if (version !== known) yield { answer, version }
     else await sleep(clock, askedMs + UNCHANGED_MS - clock.nowMs(), signal)
@@ -60,7 +62,10 @@ export async function* blockingAnswers(
   }
 }
 
-/** The answer to a question now, and each that differs from the one before. @throws as blockingAnswers(), HttpClient.get() */
+/**
+ * Yields the decoded current value of a resource and each changed value. @throws like blockingAnswers() and
+ * HttpClient.get()
+ */
 export async function* valuesOf<T>(
   client: HttpClient,
   question: Question<T>,
@@ -75,6 +80,6 @@ export async function* valuesOf<T>(
 function versionOf({ headers }: ApiAnswer, by: 'index' | 'hash'): string {
   const version = headers[by === 'hash' ? 'x-consul-contenthash' : 'x-consul-index']
   if (typeof version !== 'string') return ''
-  // Nothing was ever written there. A question that names index 0 would not wait, and one that names 1 does.
+  // Nothing has ever been written. A request with index 0 would not block, so use 1.
   return version === '0' ? '1' : version
 }

@@ -1,15 +1,18 @@
 /**
- * The length of a request's body, which must be said: Node says none for GET and DELETE, and whoever reads such a request
- * takes its body for the beginning of the next one.
+ * Sets Content-Length explicitly. Node.js omits it for GET and DELETE, and the server would then parse the body as the
+ * start of the next request.
  */
 
 /** Headers of a request by name; a header that is sent more than once has a list of values. */
 export type RequestHeaders = Readonly<Record<string, string | string[]>>
 
-/** Headers that say where a body ends. */
+/** Message framing headers. */
 const FRAMING = new Set(['content-length', 'transfer-encoding'])
 
-/** The headers with the length of the body; what users wrote of it is left out, as it may not be true. Pure. */
+/**
+ * Returns the headers with the correct Content-Length. User-supplied framing headers are dropped, because they may be
+ * wrong.
+ */
 export function withBodyLength(headers: RequestHeaders, body: string): Record<string, string | string[]> {
   const others = Object.entries(headers).filter(([name]) => !FRAMING.has(name.toLowerCase()))
   const all: Record<string, string | string[]> = Object.fromEntries(others)

@@ -1,5 +1,5 @@
 /**
- * What a client sees go wrong. The text of API_STATUS is what Consul's tools print and match on.
+ * Errors of the HTTP client. The API_STATUS text is the one that Consul's tools print and match on.
  */
 import { errorTable } from '#base'
 
@@ -18,37 +18,37 @@ export const clientError = errorTable({
   API_TIMEOUT: {
     status: 500,
     message: ({ method, url, timeoutMs }: { method: string; url: string; timeoutMs: number }) =>
-      `${method} "${url}": no answer in ${timeoutMs} ms`,
+      `${method} "${url}": no response within ${timeoutMs} ms`,
   },
   API_NOT_JSON: {
     status: 500,
-    message: ({ method, url }: { method: string; url: string }) => `${method} "${url}": the answer is not JSON`,
-    hint: () => 'what listens there may be no agent: compare the address',
+    message: ({ method, url }: { method: string; url: string }) => `${method} "${url}": the response is not JSON`,
+    hint: () => 'the server at this address may not be an agent: check the address',
   },
   API_ANSWER_SHAPE: {
     status: 500,
     message: ({ method, url, reason }: { method: string; url: string; reason: string }) =>
-      `${method} "${url}": unexpected answer: ${reason}`,
-    hint: () => 'what listens there may be no agent, or one of another version: compare the address',
+      `${method} "${url}": unexpected response: ${reason}`,
+    hint: () => 'the server at this address may not be an agent, or may run a different version: check the address',
   },
   API_NO_INDEX: {
     status: 500,
-    message: ({ path }: { path: string }) => `Cannot follow "${path}": the answer has no index`,
-    hint: () => 'what listens there may be no agent: compare the address',
+    message: ({ path }: { path: string }) => `Cannot watch "${path}": the response has no index`,
+    hint: () => 'the server at this address may not be an agent: check the address',
   },
   API_TOO_LARGE: {
     status: 500,
     message: ({ method, url, limitBytes }: { method: string; url: string; limitBytes: number }) =>
-      `${method} "${url}": the answer is larger than ${limitBytes} bytes`,
+      `${method} "${url}": the response is larger than ${limitBytes} bytes`,
   },
   ADDRESS_INVALID: {
     status: 400,
     message: ({ address }: { address: string }) =>
-      `HTTP address "${address}": not host:port, http://…, https://… or unix://…`,
+      `Invalid HTTP address "${address}": expected host:port, http://…, https://… or unix://…`,
   },
   LOGIN_FAILED: {
     status: 403,
     message: ({ method, reason }: { method: string; reason: string }) =>
-      `Login with auth method "${method}": ${reason}`,
+      `Login with auth method "${method}" failed: ${reason}`,
   },
 })

@@ -1,30 +1,30 @@
 /**
- * Follows a source of answers, such as a blocking query, until the signal is aborted.
+ * Watches a stream of values, such as a blocking query, with retries, until the signal is aborted.
  *
- * When the source or `onAnswer` fails, the source is opened anew after a pause: whatever was missed is in its first answer. A
- * failure is reported once however often it is repeated, and so is its end.
+ * When the source or `onAnswer` fails, the source is reopened after a backoff, and its first value covers anything that
+ * was missed. A repeated failure is reported only once, as is the recovery.
  */
 import { Backoff, type BackoffLimits, type Clock, messageOf, type Random, sleep } from '#base'
 
-/** What is done with each answer and each failure, and how long the pauses after failures are. */
+/** The callbacks and the retry backoff of a watch. */
 export interface FollowOptions<T> {
   readonly clock: Clock
   readonly random: Random
   readonly signal: AbortSignal
   readonly retry: BackoffLimits
-  /** One answer after another: the next one waits until this has ended. */
+  /** Called for each value. Calls are sequential: the next waits until this one has finished. */
   onAnswer(answer: T): unknown
-  /** @param pauseMs - until the next attempt */
+  /** @param pauseMs - the delay until the next attempt */
   onFailure(error: unknown, pauseMs: number): void
-  /** An answer was taken after a failure that was reported. */
+  /** Called when a value is processed after a reported failure. */
   onRecovery?(): void
 }
 
 /**
- * Passes each answer of a source to `onAnswer`, and opens the source again when it fails or ends. Resolves when the signal is
- * aborted and `onAnswer` has ended.
+ * Passes each value of a source to `onAnswer`, and reopens the source when it fails or ends. Resolves once the signal
+ * is aborted and `onAnswer` has finished.
  *
- * @param open - opens the source, whose first answer is what is there now
+ * @param open - opens the source, whose first value is the current state
  */
 export async function follow<T>(open: () => AsyncIterable<T>, options: FollowOptions<T>): Promise<void> {
   const { clock, signal, retry, onAnswer, onFailure, onRecovery } = options
@@ -39,7 +39,7 @@ export async function follow<T>(open: () => AsyncIterable<T>, options: FollowOpt
         if (told !== undefined) onRecovery?.()
         told = undefined
       }
-      throw new Error('the source has ended')
+      throw new Error('the watched source ended unexpectedly')
     } catch (error) {
       if (signal.aborted) return
       const pauseMs = backoff.nextMs()

@@ -1,8 +1,8 @@
 /**
- * The HTTP client of an agent: one request function with the query parameters, headers and errors of the API.
+ * The HTTP API client: one request function that handles the API's query parameters, headers and errors.
  *
- * The command line, proxies, the controller of Kubernetes and `hanse up` know a server only through it. A `Question` names
- * the shape of its answer, and an answer of another shape is refused.
+ * The CLI, the proxies, the Kubernetes controller and `hanse up` reach a server only through it. A `Question` carries
+ * the schema of its response, and a response that does not match is rejected.
  */
 import http from 'node:http'
 import { pipeline, Readable } from 'node:stream'
@@ -11,81 +11,84 @@ import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
 import type { Question } from './questions.ts'
 
-/** An answer larger than this is refused. */
+/** Maximum response size. */
 export const MAX_ANSWER_BYTES = 256 * 1024 * 1024
 const DEFAULT_TIMEOUT_MS = 60_000
-/** The limit for connecting is shorter: a pod that is gone answers nothing, and the next attempt may find another one. */
+/** The connect timeout is short because a deleted pod never responds, and a retry may reach another pod. */
 const CONNECT_TIMEOUT_MS = 5_000
-/** Added to `wait`, for the server's own jitter and the way there and back. */
+/** Added to `wait`, to allow for the server's jitter and the round trip. */
 const WAIT_SLACK_MS = 60_000
-/** Where JSON may have an integer of more than 53 bits. */
+/** Matches JSON that may contain an integer wider than 53 bits. */
 const WIDE_INTEGER = /[:[,]\s*-?\d{16}/
 
-/** How the client speaks TLS: whom it trusts, and its own certificate where the server asks for one. All in PEM. */
+/** The client's TLS settings: the trusted CA and an optional client certificate, all in PEM. */
 export interface ClientTls {
   readonly caPem?: string
   readonly certPem?: string
   readonly keyPem?: string
   readonly serverName?: string
-  /** Whether the server's certificate is verified; false takes any. */
+  /** Whether to verify the server's certificate. */
   readonly verify?: boolean
 }
 
-/** Where the agent listens, and what every request carries unless it says otherwise. */
+/** The agent's address and the defaults for every request. */
 export interface HttpClientOptions {
   /**
-   * "host:port", "http://host:port", "https://host:port" or "unix:///path"; without a protocol it is HTTP. A path comes before
-   * those of all requests, for an agent behind a proxy.
+   * "host:port", "http://host:port", "https://host:port" or "unix:///path"; the default scheme is HTTP. A URL path is
+   * used as a prefix for all requests, for an agent behind a reverse proxy.
    */
   readonly address: string
   readonly token?: string
-  /** "user:password" for a proxy before the agent. */
+  /** "user:password" for a reverse proxy in front of the agent. */
   readonly basicAuth?: string
   readonly tls?: ClientTls
-  /** The datacenter of every request that names none itself. */
+  /** The default datacenter. */
   readonly datacenter?: string
   readonly stale?: boolean
-  /** Sent with every request, so that a server without namespaces and partitions refuses it. */
+  /** Sent with every request, so that a server without namespaces and partitions rejects it. */
   readonly namespace?: string
   readonly partition?: string
-  /** Ends every request that names no signal of its own, and lets none begin. */
+  /** The default abort signal. It cancels requests without their own signal and prevents new ones. */
   readonly signal?: AbortSignal
-  /** Told why an answer may show less than was asked for: another datacenter does not know the token. */
+  /** Called with a note when a response may be incomplete because the target datacenter does not know the token. */
   readonly onNote?: (note: string) => void
 }
 
-/** Parameters of a URL. `true` is sent as the bare name; `false` and undefined are not sent; a list repeats the name. */
+/**
+ * URL query parameters. `true` is sent as the bare name, `false` and undefined are omitted, and a list repeats the
+ * name.
+ */
 export type Query = Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>
 
-/** What one request carries. Without `timeoutMs` a blocking query gets the time that it waits in addition. */
+/** Per-request options. Without `timeoutMs`, a blocking query's wait time is added to the default timeout. */
 export interface RequestOptions {
   readonly query?: Query
-  /** A Buffer or text as it is, a stream as it comes; anything else as JSON. */
+  /** A Buffer, string or stream is sent as is; anything else is sent as JSON. */
   readonly body?: unknown
   readonly signal?: AbortSignal
   readonly timeoutMs?: number
-  /** Replaces the client's token for this request; empty text sends none. */
+  /** Overrides the client's token for this request. An empty string sends no token. */
   readonly token?: string
 }
 
-/** An answer that was read whole, whatever its status. */
+/** A fully read response, with any status. */
 export interface ApiAnswer {
   readonly status: number
   readonly headers: http.IncomingHttpHeaders
   readonly body: Buffer
-  /** X-Consul-Index, 0 where there is none. */
+  /** X-Consul-Index, or 0 if absent. */
   readonly index: number
 }
 
 interface ServerAddress {
   readonly secure: boolean
   readonly base: string
-  /** Before the paths of all requests; empty, or with a slash at its beginning. */
+  /** Path prefix for all requests: empty, or starting with a slash. */
   readonly prefix: string
   readonly connect: { readonly host: string; readonly port: number } | { readonly socketPath: string }
 }
 
-/** Node's client for HTTPS. It is loaded when it is used, because it takes half as long to load as all else of a command. */
+/** Loads node:https lazily, because it adds about 50% to a command's load time. */
 const https = () => process.getBuiltinModule('node:https')
 
 /** @throws ADDRESS_INVALID */
@@ -123,7 +126,7 @@ function encodeQuery(query: Query): string {
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`
 }
 
-/** Talks to one agent over connections that it keeps open until `close()`. */
+/** A client for one agent, which keeps its connections open until `close()`. */
 export class HttpClient {
   readonly address: string
   readonly #options: HttpClientOptions
@@ -154,10 +157,10 @@ export class HttpClient {
   }
 
   /**
-   * One request, whatever its status.
+   * Makes one request and returns the response, whatever its status.
    *
-   * @param path - from "/v1/" on, its parts percent-encoded by the caller (`segment()`)
-   * @throws API_UNREACHABLE, API_TIMEOUT, API_TOO_LARGE; the signal's reason when it is aborted
+   * @param path - starts with "/v1/"; the caller percent-encodes its segments (`segment()`)
+   * @throws API_UNREACHABLE, API_TIMEOUT, API_TOO_LARGE; the signal's reason if it is aborted
    */
   request(method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
     const { index, hash, wait } = options.query ?? {}
@@ -210,7 +213,7 @@ export class HttpClient {
     return promise
   }
 
-  /** A request that must succeed. @throws API_STATUS for any status but 200; what request() throws */
+  /** Makes a request that must succeed. @throws API_STATUS for any status but 200; errors from request() */
   async expect(method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
     return this.#successful(await this.request(method, path, options), method, path)
   }
@@ -221,45 +224,45 @@ export class HttpClient {
     throw clientError('API_STATUS', { statusCode: answer.status, body, method, path })
   }
 
-  /** The answer to a question that may find nothing (404). @throws API_STATUS for any other status; as request() */
+  /** Makes a GET request that may return 404. @throws API_STATUS for any other error status; errors from request() */
   async ask(path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
     const answer = await this.request('GET', path, options)
     return answer.status === 404 ? answer : this.#successful(answer, 'GET', path)
   }
 
-  /** The JSON of a successful answer. @throws API_NOT_JSON; what expect() throws */
+  /** Returns the JSON of a successful response. @throws API_NOT_JSON; errors from expect() */
   async json(method: string, path: string, options: RequestOptions = {}): Promise<unknown> {
     return this.#parse(method, path, await this.expect(method, path, options))
   }
 
-  /** The answer to a question. @throws API_ANSWER_SHAPE; what json() throws */
+  /** Gets and decodes a resource. @throws API_ANSWER_SHAPE; errors from json() */
   get<T>(question: Question<T>, options: RequestOptions = {}): Promise<T> {
     return this.send('GET', question, options)
   }
 
-  /** The answer to a request by any method, such as what was written. @throws as get() */
+  /** Makes a request with any method and decodes the response. @throws like get() */
   async send<T>(method: string, question: Question<T>, options: RequestOptions = {}): Promise<T> {
     return this.decode(question, await this.expect(method, question.path, options), method)
   }
 
-  /** The answer to a question, or undefined where there is no such thing. @throws as get() */
+  /** Gets and decodes a resource, or returns undefined if it does not exist. @throws like get() */
   async find<T>(question: Question<T>, options: RequestOptions = {}): Promise<T | undefined> {
     return this.found(question, await this.ask(question.path, options))
   }
 
   /**
-   * What an answer of ask() says, or undefined where there is no such thing.
+   * Decodes a response from ask(), or returns undefined if the resource does not exist.
    *
-   * @throws API_STATUS for a path that the server does not know; API_NOT_JSON, API_ANSWER_SHAPE
+   * @throws API_STATUS if the server does not know the path; API_NOT_JSON, API_ANSWER_SHAPE
    */
   found<T>(question: Question<T>, answer: ApiAnswer): T | undefined {
     if (answer.status !== 404) return this.decode(question, answer)
-    // A thing that is missing has an empty answer, and a path that is missing has a text.
+    // The 404 for a missing object has an empty body, and the 404 for an unknown path has a message.
     if (answer.body.length > 0) this.#successful(answer, 'GET', question.path)
     return undefined
   }
 
-  /** Decodes a successful answer. @throws API_NOT_JSON, API_ANSWER_SHAPE */
+  /** Decodes a successful response. @throws API_NOT_JSON, API_ANSWER_SHAPE */
   decode<T>({ path, kind }: Question<T>, answer: ApiAnswer, method = 'GET'): T {
     const json = this.#parse(method, path, answer)
     try {
@@ -270,9 +273,9 @@ export class HttpClient {
   }
 
   /**
-   * A successful answer whose body is read as it arrives, to its end or until the reader stops.
+   * Makes a request and returns the successful response's body as a stream.
    *
-   * @throws API_STATUS, API_UNREACHABLE; reading ends when the signal is aborted
+   * @throws API_STATUS, API_UNREACHABLE; reading stops when the signal is aborted
    */
   async open(
     method: string,
@@ -310,9 +313,9 @@ export class HttpClient {
   }
 
   /**
-   * The body of a successful answer as it arrives, for streams that do not end (monitor).
+   * Streams the body of an endless response, such as `monitor`.
    *
-   * @throws API_STATUS, API_UNREACHABLE; ends when the signal is aborted
+   * @throws API_STATUS, API_UNREACHABLE; returns when the signal is aborted
    */
   async *stream(method: string, path: string, options: RequestOptions = {}): AsyncGenerator<Buffer> {
     try {
@@ -340,7 +343,7 @@ export class HttpClient {
     })
     request.on('socket', (socket) => {
       if (!socket.connecting) return
-      const silent = new Error(`no connection in ${CONNECT_TIMEOUT_MS} ms`)
+      const silent = new Error(`connection timed out after ${CONNECT_TIMEOUT_MS} ms`)
       const timer = setTimeout(() => request.destroy(silent), CONNECT_TIMEOUT_MS)
       for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(timer))
     })
@@ -350,7 +353,7 @@ export class HttpClient {
   #parse(method: string, path: string, answer: ApiAnswer): unknown {
     const text = answer.body.toString('utf8')
     try {
-      // JSON.parse() is far quicker, and rounds integers that need more than 53 bits.
+      // JSON.parse() is much faster, but rounds integers wider than 53 bits.
       return WIDE_INTEGER.test(text) ? parseGoJson(text, Number.POSITIVE_INFINITY) : JSON.parse(text)
     } catch (error) {
       throw clientError('API_NOT_JSON', { method, url: this.#urlOf(path) }, error)
@@ -362,9 +365,9 @@ export class HttpClient {
   }
 }
 
-/** Sends the body, a stream as fast as it is taken, and ends the request. */
+/** Sends the body, with backpressure for a stream, and ends the request. */
 function send(request: http.ClientRequest, body: unknown): void {
-  // The request reports errors of both.
+  // Errors of both streams surface on the request.
   if (body instanceof Readable) pipeline(body, request, () => {})
   else request.end(encodeBody(body))
 }
@@ -393,11 +396,11 @@ function waitMs(wait: Query[string]): number {
   return match ? Number(match[1]) * (units[match[2] ?? ''] ?? 0) * 1.07 : 320_000
 }
 
-/** Names the field that is not as it should be; the codec's own words are for a server that refuses a request. */
+/** Describes a schema mismatch. The codec's own message is worded for a server that rejects a request. */
 function shapeProblem(error: unknown): string {
   if (!codecError.is(error, 'JSON_TYPE')) return messageOf(error)
   const { path, got, wanted } = error.facts
-  return `${path === '' ? 'it' : path} is ${got}, not ${wanted}`
+  return `${path === '' ? 'the body' : path} is ${got}, not ${wanted}`
 }
 
 function reasonOf(error: unknown): string {

@@ -1,5 +1,5 @@
 /**
- * client/: the HTTP client that everything but the server itself talks through, and how an answer is followed.
+ * client/: the HTTP API client that everything except the server uses, and blocking-query watches.
  */
 export * from './answers.ts'
 export { type Ask, type BlockingQuery, blockingAnswers, valuesOf } from './blocking-query.ts'

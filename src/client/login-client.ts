@@ -1,6 +1,6 @@
 /**
- * A client that logs in with what an identity provider gave (the token of a Kubernetes ServiceAccount), and again when the
- * servers no longer know the token that it got.
+ * An HTTP client that logs in with an identity provider's credential (a Kubernetes ServiceAccount token), and logs in
+ * again when the servers no longer know its ACL token.
  */
 import { readFileSync } from 'node:fs'
 import { textOf } from '#codec'
@@ -8,21 +8,21 @@ import { clientError } from './errors.ts'
 import { type ApiAnswer, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
 import { LOGIN } from './questions.ts'
 
-/** Which auth method is used to log in, and where the credential for it is. */
+/** The auth method to log in with, and the location of its credential. */
 export interface LoginOptions {
   readonly method: string
-  /** File with what the identity provider gave; read at each login, because it is replaced from time to time. */
+  /** File that contains the credential. It is read at each login because it is rotated. */
   readonly bearerTokenFile: string
-  /** The datacenter of the auth method, for tokens that are good everywhere; the client's own where it is not given. */
+  /** The auth method's datacenter, for global tokens. Defaults to the client's datacenter. */
   readonly datacenter?: string
-  /** What the description of the token shows. */
+  /** Metadata shown in the token's description. */
   readonly meta?: Readonly<Record<string, string>>
 }
 
-/** What servers say of a token that was deleted, or is not yet known. */
+/** Matches the servers' error for a token that was deleted or is not known yet. */
 const UNKNOWN_TOKEN = /ACL not found/
 
-/** An HttpClient whose requests carry the token of its login; a request that names a token of its own uses that. */
+/** An HttpClient that sends the token from its login, unless a request specifies its own token. */
 export class LoginClient extends HttpClient {
   readonly #login: LoginOptions
   #token: Promise<string> | undefined
@@ -32,7 +32,9 @@ export class LoginClient extends HttpClient {
     this.#login = login
   }
 
-  /** Does what HttpClient does, after a login. @throws LOGIN_FAILED with the servers' reason; what HttpClient throws */
+  /**
+   * Logs in if necessary, then makes the request. @throws LOGIN_FAILED with the servers' reason; errors from HttpClient
+   */
   override async request(method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
     if (options.token !== undefined) return super.request(method, path, options)
     const used = this.#loggedIn()
@@ -42,19 +44,19 @@ export class LoginClient extends HttpClient {
     return super.request(method, path, { ...options, token: await this.#loggedIn() })
   }
 
-  /** Gives the token back, if the servers answer in time. */
+  /** Logs out on a best-effort basis, within `timeoutMs`. */
   async logout(timeoutMs: number): Promise<void> {
     const used = this.#token
     this.#token = undefined
     if (used === undefined) return
     const token = await used.catch(() => undefined)
     if (token === undefined) return
-    // The client's own signal may be aborted already.
+    // The client's own signal may already be aborted.
     const options = { token, timeoutMs, signal: AbortSignal.timeout(timeoutMs) }
     await super.request('POST', '/v1/acl/logout', options).catch(() => undefined)
   }
 
-  /** The token of the last login, or of one that begins now; one that failed is not kept. */
+  /** Returns the token of the last login, or starts a new login. A failed login is not cached. */
   #loggedIn(): Promise<string> {
     if (this.#token === undefined) {
       const login = this.#logIn()
@@ -78,7 +80,7 @@ export class LoginClient extends HttpClient {
     const failed = (reason: string) => clientError('LOGIN_FAILED', { method, reason })
     if (answer.status !== 200) throw failed(answer.body.toString('utf8').trim())
     const { SecretID } = this.decode(LOGIN, answer, 'POST')
-    if (SecretID === '') throw failed('the answer holds no token')
+    if (SecretID === '') throw failed('the response contains no token')
     return SecretID
   }
 }

@@ -1,15 +1,17 @@
 /**
- * A token's secret → what its bearer may do, here and now.
+ * ACL token resolution: maps a token's secret to its permissions, with an LRU cache.
  *
- * What this datacenter knows is answered from the tables, and kept until something that it was made of changes (a watch
- * tells), or the token ends. A secondary asks the primary about a token, or a policy of one, that has not arrived yet:
- * so a token that was made a moment ago, by a login too, is good at once. That answer counts for a while.
+ * Locally stored tokens are resolved from the tables and cached until a watch invalidates them or they expire. A
+ * secondary asks the primary about a token, or a policy of a token, that has not been replicated yet, so a newly
+ * created or logged-in token works immediately. The primary's response is cached for the token TTL.
  *
- * What counts while the primary is gone: what is known of a token; where all tokens are copied here, an unknown one is none; else the
- * down policy decides. It never decides while the primary answers, however many ask: made-up tokens cost nothing, and with `allow` a
- * flood of them would be a way in. So they wait for their turn, and known ones do not wait with them.
+ * While the primary is unreachable, cached and stored tokens stay valid. An unknown token is not found if token
+ * replication is on; otherwise the down policy applies. The down policy never applies while the primary responds,
+ * however high the load: made-up tokens are free, and with `allow` a flood of them would bypass ACLs. Lookups of
+ * unknown tokens are therefore queued, separately from known tokens.
  *
- * While the primary is not the one that is copied, what is known counts as well, and an unknown token is none: see primary-word.ts.
+ * While the primary is not the one that this datacenter replicates from, known tokens also stay valid and unknown
+ * tokens are not found: see primary-word.ts.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; docs/protocol/federation.md §11.
  */
@@ -35,37 +37,37 @@ import { isNotFound, type PrimaryWord } from './primary-word.ts'
 import { ALL_RIGHTS, Rights } from './rights.ts'
 import { type TurnLimits, Turns } from './turns.ts'
 
-/** Tokens whose rights are kept; the one that was used longest ago goes. */
+/** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_RESOLVED_TOKENS = 8192
-/** Unknown tokens that the primary is asked about at a time, and those that wait; what is beyond is refused. */
+/** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
 export const UNKNOWN_TOKENS: TurnLimits = { running: 256, waiting: 8192 }
-/** The same limits for tokens that were valid before, of which there are no more than are cached. */
+/** The same limits for previously valid tokens, whose number is bounded by the cache size. */
 const KNOWN_TOKENS: TurnLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
-/** A longer one is none: tokens are UUIDs, or what a configuration names. */
+/** Longer secrets are rejected: a token is a UUID or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
 
 const DENY_ALL = compileAuthorizer([], { defaultPolicy: 'deny' })
 const ALLOW_ALL = compileAuthorizer([], { defaultPolicy: 'allow' })
 
-/** How long rights are kept. */
+/** How long resolved permissions stay cached. */
 interface Lifetime {
   readonly watch: Watch
-  /** When the primary has to be asked again; never, for what is known here. */
+  /** When to resolve the token in the primary again; infinite for locally stored tokens. */
   readonly askAgainMs: number
-  /** Whether the tables had the token: once they do not, it was deleted. */
+  /** Whether the token was stored locally. If it then disappears, it was deleted. */
   readonly isHere: boolean
 }
 
 interface Resolved extends Lifetime {
   readonly rights: Rights
-  /** The wall time at which the token ends. */
+  /** The token's expiration, as wall-clock time. */
   readonly endsWallMs: number
 }
 
-/** A token of the tables, with what it links to. */
+/** A stored token with its policies and roles. */
 type LinkedToken = { readonly token: ACLToken } & ReturnType<typeof linked>
 
-const tooMany = () => endpointError('TOKEN_NOT_CHECKED', { reason: 'too many unknown tokens are asked about' })
+const tooMany = () => endpointError('TOKEN_NOT_CHECKED', { reason: 'too many lookups of unknown tokens are pending' })
 
 export interface TokenResolverOptions {
   readonly datacenter: string
@@ -74,10 +76,12 @@ export interface TokenResolverOptions {
   readonly state: State
   readonly clock: Clock
   readonly log: Logger
-  /** Asks the primary about a token by its secret, with all that it links to. `wasGood`: it was valid before. */
+  /**
+   * Looks up a token by secret in the primary, with its policies and roles. `wasGood` means that it was valid before.
+   */
   readonly askPrimary: (secret: string, wasGood: boolean) => Promise<ACLTokenResponse>
   readonly word: PrimaryWord
-  /** Whether the primary answers anything. */
+  /** Returns whether the primary responds at all. */
   readonly primaryAnswers: () => Promise<boolean>
 }
 
@@ -85,7 +89,7 @@ export class TokenResolver {
   readonly #options: TokenResolverOptions
   readonly #authorizers: AuthorizerCache
   readonly #keys = new WeakMap<Authorizer, string>()
-  /** The rights that are kept, in the order of their last use, the oldest first. */
+  /** Cached permissions in LRU order, least recently used first. */
   readonly #resolved = new Map<string, Resolved>()
   readonly #asking = new Map<string, Promise<Rights>>()
   readonly #known = new Turns(KNOWN_TOKENS, tooMany)
@@ -100,8 +104,10 @@ export class TokenResolver {
   }
 
   /**
+   * Resolves a token from the cache or the local tables.
+   *
    * @param token - the secret; empty for the anonymous token
-   * @returns undefined when the primary has to be asked: use resolve()
+   * @returns undefined if the primary must resolve the token; use resolve() instead
    * @throws HanseError ACL_NOT_FOUND
    */
   now(token: string): Rights | undefined {
@@ -111,7 +117,7 @@ export class TokenResolver {
     return this.#valid(secret)?.rights ?? this.#fromTables(secret)
   }
 
-  /** Whether these are still the rights of a token, as far as that is known without asking anybody. */
+  /** Returns whether a token still has these permissions, as far as is known locally. */
   holds(token: string, rights: Rights): boolean {
     try {
       return this.now(token)?.key === rights.key
@@ -121,9 +127,9 @@ export class TokenResolver {
   }
 
   /**
-   * As `now()`, asking the primary where that is needed.
+   * Like `now()`, but falls back to the primary.
    *
-   * @param remoteAddress - from where the token came; where many ask, clients have their turns one after the other
+   * @param remoteAddress - the client's address, used to queue lookups fairly
    * @throws HanseError ACL_NOT_FOUND, TOKEN_NOT_CHECKED
    */
   resolve(token: string, remoteAddress = ''): Rights | Promise<Rights> {
@@ -140,18 +146,18 @@ export class TokenResolver {
     return asking
   }
 
-  /** Whether a token is here, or was good before. */
+  /** Returns whether a token is stored locally or was resolved before. */
   wasGood(secret: string): boolean {
     const { state } = this.#options
     return this.#resolved.has(secret) || state.read((tx) => tx.aclTokens.bySecret(secret)).value !== undefined
   }
 
   /**
-   * Calls back once when the rights of a token may have become others, or none: resolve() says which.
+   * Calls back once when a token's permissions may have changed or been revoked. Call resolve() to find out which.
    *
-   * Not for rights that only the down policy gives: whoever waits asks again from time to time.
+   * This does not cover permissions granted by the down policy; blocked requests resolve those again periodically.
    *
-   * @returns cancels
+   * @returns a function that cancels the subscription
    */
   onChange(token: string, callback: () => void): () => void {
     const { clock, acl } = this.#options
@@ -166,12 +172,12 @@ export class TokenResolver {
     }
   }
 
-  /** The token as another datacenter may see it: one that is good only here stays here. */
+  /** Returns the token to forward to another datacenter. Local tokens are stripped. */
   forwarded(token: string): string {
     return this.isLocal(token) ? '' : token
   }
 
-  /** Whether a token is one of this datacenter alone. */
+  /** Returns whether a token is local to this datacenter. */
   isLocal(token: string): boolean {
     const { acl, state } = this.#options
     if (token === '' || !acl.enabled) return false
@@ -197,13 +203,13 @@ export class TokenResolver {
     const { value, watch } = this.#find(secret)
     if (value === undefined) {
       if (secret === ANONYMOUS_SECRET) return this.#nobody(watch)
-      // While the primary is gone, a deleted token must not count on as one that was good.
+      // Evict a deleted token, or it would count as previously valid while the primary is unreachable.
       if (this.#resolved.get(secret)?.isHere) this.#resolved.delete(secret)
       if (this.#secondary) return undefined
       throw aclError('ACL_NOT_FOUND', { subject: '' })
     }
     this.#refuseExpired(value.token)
-    // In a secondary what is missing may only not have arrived yet.
+    // In a secondary, a missing policy or role may simply not be replicated yet.
     if (this.#secondary && !value.token.Local && value.missing) return undefined
     return this.#keep(secret, value.token, value.policies, {
       watch,
@@ -221,7 +227,7 @@ export class TokenResolver {
     })
   }
 
-  /** The anonymous token before there is one. */
+  /** Returns the permissions of the anonymous token before it has been created. */
   #nobody(watch: Watch): Rights {
     const none = { AccessorID: ANONYMOUS_ACCESSOR, ExpirationTime: null }
     return this.#keep(ANONYMOUS_SECRET, none, [], { watch, askAgainMs: Number.POSITIVE_INFINITY, isHere: true })
@@ -234,8 +240,8 @@ export class TokenResolver {
     const forAWhile = (): Lifetime => ({ watch, askAgainMs: clock.nowMs() + acl.tokenTtlMs, isHere })
     try {
       const wasGood = this.wasGood(secret)
-      // It is asked at once whose word it is, since the leader may not have noticed yet: services would be refused by a primary that
-      // has lost its data, and its new operators let in.
+      // Verify the primary's identity now, because the leader may not have noticed a change yet. A primary that lost
+      // its data would deny existing services and admit its new operators.
       const told = await word.heard(() => askPrimary(secret, wasGood), { wasGood, own: wasGood })
       if (told === undefined) {
         const known = this.#extended(secret, local, forAWhile())
@@ -254,29 +260,30 @@ export class TokenResolver {
         if (aclError.is(error, 'ACL_NOT_FOUND')) throw error
         throw word.isUndecided ? word.refusal() : aclError('ACL_NOT_FOUND', { subject: '' })
       }
-      // What counts now does so for a while, too: else every call would wait for a primary that does not answer.
+      // Cache the fallback too, or every request would wait for the unreachable primary.
       return this.#extended(secret, local, forAWhile()) ?? this.#byDownPolicy(error)
     }
   }
 
-  /** What is known of a token that the primary could not be asked about. */
+  /** Returns the last known permissions of a token that the primary could not resolve. */
   #extended(secret: string, local: LinkedToken | undefined, lifetime: Lifetime): Rights | undefined {
     const { acl, clock } = this.#options
     const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
     const known = extendsCache ? this.#resolved.get(secret) : undefined
     const before = known !== undefined && clock.wallMs() < known.endsWallMs ? known : undefined
-    // What is here may lack policies that the primary told of. Once it has changed since, it is the newer word.
+    // The local record may lack policies that the primary returned. It takes precedence only if it has changed since.
     if (local !== undefined && before?.watch.fired !== false) {
       return this.#keep(secret, local.token, local.policies, lifetime)
     }
-    // Where all are copied, one that came after the primary's word and is gone was deleted, though nobody may have used it here.
+    // With token replication, a token that arrived after the primary's response and is now gone was deleted, even if it
+    // was never used here.
     if (before === undefined || (local === undefined && before.watch.fired && copiesTokens(acl))) return undefined
     this.#resolved.set(secret, { ...before, ...lifetime })
     return before.rights
   }
 
   /**
-   * Applies `acl.down_policy` to a token that nothing is known of.
+   * Applies `acl.down_policy` to a completely unknown token.
    *
    * @throws HanseError ACL_NOT_FOUND, TOKEN_NOT_CHECKED
    */
@@ -289,7 +296,7 @@ export class TokenResolver {
     return new Rights('', authorizer, this.#keyOf(authorizer, true), true)
   }
 
-  /** Asks whether the primary answers, once for all who want to know it at the same time. */
+  /** Probes the primary. Concurrent callers share one probe. */
   #primaryAnswers(): Promise<boolean> {
     this.#probe ??= this.#options.primaryAnswers().finally(() => {
       this.#probe = undefined
@@ -297,13 +304,13 @@ export class TokenResolver {
     return this.#probe
   }
 
-  /** Logs that the primary does not answer, once and not for every request. */
+  /** Logs that the primary is unreachable, once per outage. */
   #tellDown(error: unknown): void {
     const { acl, log } = this.#options
     if (this.#isDown) return
     this.#isDown = true
     const policy = acl.downPolicy
-    log.warn('the primary cannot be reached, acl.down_policy decides about its tokens', {
+    log.warn('the primary datacenter is unreachable, applying acl.down_policy to its tokens', {
       policy,
       error: messageOf(error),
     })
@@ -319,7 +326,7 @@ export class TokenResolver {
     policies: readonly ACLPolicy[],
     lifetime: Lifetime,
   ): Rights {
-    // What only the primary knows cannot be relied on here.
+    // Only locally stored records can be write preconditions.
     const isKnownHere = lifetime.askAgainMs === Number.POSITIVE_INFINITY
     const grounds = isKnownHere ? groundsOf(this.#options.state, token.AccessorID) : undefined
     const rights = this.#rights(token, policiesInForce(policies, this.#options.datacenter), grounds)
@@ -347,13 +354,18 @@ export class TokenResolver {
   }
 }
 
-/** Whether what is missing may come from the primary: not before somebody has decided that it is copied. */
+/**
+ * Returns whether missing records may still arrive from the primary, which requires that this datacenter follows it.
+ */
 function copiesPrimary(tx: ReadTx): boolean {
   const followed = tx.followedPrimary()
   return followed === undefined || (followed.Datacenter !== '' && followed.Offered === '')
 }
 
-/** Policies and roles of a token, from the tables and from what came with it; `missing`: some are in neither. */
+/**
+ * Collects a token's policies and roles from the supplied objects and the tables. `missing` is true if any is in
+ * neither.
+ */
 export function linked(
   tx: ReadTx,
   token: ACLToken,

@@ -1,12 +1,12 @@
 /**
- * Turns: so many tasks at a time. The others wait, and clients have their turns one after the other, so that whoever wants
- * thousands makes nobody else wait for them. When too many wait, whoever wants the most is refused.
+ * A fair semaphore. Waiting tasks are served round-robin by client, so a client with thousands of tasks does not delay
+ * the others. When the queue is full, the client with the most queued tasks is rejected.
  */
 
 export interface TurnLimits {
-  /** Tasks that run at a time. */
+  /** Maximum concurrent tasks. */
   readonly running: number
-  /** Tasks that wait for their turn, over all clients. */
+  /** Maximum queued tasks, across all clients. */
   readonly waiting: number
 }
 
@@ -18,25 +18,25 @@ interface WaitingTask {
 export class Turns {
   readonly #limits: TurnLimits
   readonly #refusal: () => Error
-  /** The waiting tasks of each client; the client whose turn is next comes first. */
+  /** Queued tasks per client, in round-robin order. */
   readonly #clients = new Map<string, WaitingTask[]>()
   #running = 0
   #waiting = 0
 
-  /** @param refusal - makes the error for a task that is refused */
+  /** @param refusal - creates the error for a rejected task */
   constructor(limits: TurnLimits, refusal: () => Error) {
     this.#limits = limits
     this.#refusal = refusal
   }
 
-  /** Does a task when it is its turn. @throws the refusal; what the task throws */
+  /** Runs a task once a slot is free. @throws the rejection error, or the task's error */
   async take<T>(client: string, task: () => Promise<T>): Promise<T> {
     if (this.#running < this.#limits.running) this.#running++
     else await this.#turn(client)
     try {
       return await task()
     } finally {
-      // Whoever is next takes over the place.
+      // Hand the slot directly to the next task.
       const next = this.#next()
       if (next === undefined) this.#running--
       else next.begin()
@@ -64,7 +64,7 @@ export class Turns {
     return undefined
   }
 
-  /** Refuses the latest task of the client that has the most. */
+  /** Rejects the newest task of the client with the longest queue. */
   #refuseOne(): void {
     let longest: WaitingTask[] = []
     for (const queue of this.#clients.values()) if (queue.length > longest.length) longest = queue

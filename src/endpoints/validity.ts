@@ -1,16 +1,19 @@
 /**
- * Whether a shared answer is still good, for caches that keep what they have made of it.
+ * Validity of a cached query result, for the caches that hold responses derived from it.
  *
- * They count only their own bytes. So this holds neither the reply nor, once the answer is not kept any more, its watch, which names
- * all that was read: that may be every node.
+ * Those caches count only their own bytes. A validity therefore does not retain the reply, and after eviction does not
+ * retain the watch either, which references everything that was read (possibly every node).
  */
 import type { Watch } from '#state'
 
-/** How long what was made of an answer may be given again. */
+/** Tracks whether data derived from a query result may still be served. */
 export interface Validity {
-  /** True once something that the answer has read has changed, or the answer has made room for others. */
+  /** True once the state that the query read has changed, or the result was evicted. */
   readonly outdated: boolean
-  /** Calls back once it is outdated, before anybody can have heard of what has changed. @returns cancels */
+  /**
+   * Calls back on invalidation, before any client can learn of the change. @returns a function that cancels the
+   * subscription
+   */
   onOutdated(callback: () => void): () => void
 }
 
@@ -30,7 +33,7 @@ interface Listener {
   cancel: () => void
 }
 
-/** That of an answer for all who share it. */
+/** Validity of a cached result, shared by all tokens that use it. */
 export class WatchedValidity implements Validity {
   #watch: Pick<Watch, 'fired' | 'onFire'>
   #listeners: Set<Listener> | undefined
@@ -53,9 +56,9 @@ export class WatchedValidity implements Validity {
     }
   }
 
-  /** The answer is not kept any more. */
+  /** Invalidates the result because it was evicted. */
   end(): void {
-    // A watch that has fired tells its listeners itself.
+    // A watch that has fired notifies its listeners itself.
     for (const listener of this.outdated ? [] : (this.#listeners ?? [])) {
       listener.cancel()
       listener.cancel = FIRED.onFire(listener.callback)
@@ -65,15 +68,15 @@ export class WatchedValidity implements Validity {
   }
 }
 
-/** The rights of one caller to an answer. */
+/** Validity of the permissions that a result was computed for. */
 export interface Standing {
-  /** Whether the caller's rights are those that the answer was made for. */
+  /** Returns whether the token still has those permissions. */
   stands(): boolean
-  /** Calls back once that may have changed. @returns cancels */
+  /** Calls back once the permissions may have changed. @returns a function that cancels the subscription */
   onChange(callback: () => void): () => void
 }
 
-/** That of an answer for one caller. */
+/** Validity of a cached result for one token: also invalidated when the token's permissions change. */
 export class HeldValidity implements Validity {
   readonly #shared: Validity
   readonly #standing: Standing

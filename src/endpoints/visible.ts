@@ -1,8 +1,8 @@
 /**
- * What of the catalog a caller may see: filters that several operations share.
+ * ACL filters for catalog results, shared by several operations.
  *
- * An instance needs both its node and its service to be readable, a check its node and, where it is of a service, that
- * too. What may not be seen is left out, not refused.
+ * An instance is visible if both its node and its service are readable. A check is visible if its node and, for a
+ * service check, its service are readable. Hidden records are omitted without an error.
  */
 import { isUuid, type Reach } from '#acl'
 import type { CheckServiceNode, HealthCheck, NodeInfo, ServiceSpecificRequest } from '#codec'
@@ -12,7 +12,7 @@ export function seesInstance({ allows }: SharedRights, node: string, service: st
   return allows.nodeRead(node) && allows.serviceRead(service)
 }
 
-/** Refuses callers that may not read the service that is asked for by name. @throws HanseError PERMISSION_DENIED */
+/** Requires `service:read` on the requested service. @throws HanseError PERMISSION_DENIED */
 export function requireServiceRead({ ServiceName }: ServiceSpecificRequest, rights: Rights): void {
   rights.need(rights.allows.serviceRead(ServiceName), 'service:read', ServiceName)
 }
@@ -21,22 +21,24 @@ export function seesCheck({ allows }: SharedRights, check: HealthCheck): boolean
   return allows.nodeRead(check.Node) && (check.ServiceName === '' || allows.serviceRead(check.ServiceName))
 }
 
-/** Returns whether the caller may see an instance that comes with its node and checks. */
+/** Returns whether the token may see a `CheckServiceNode`. */
 export function seesCheckedInstance(rights: SharedRights, { Node, Service }: CheckServiceNode): boolean {
   return seesInstance(rights, Node?.Node ?? '', Service?.Service ?? '')
 }
 
-/** Returns how much the caller may see of a node that is asked for by name, or by its ID, which nobody guesses. */
+/**
+ * Returns how much of a node the token may see. A lookup by ID counts as full access, because IDs cannot be guessed.
+ */
 export function nodeReach({ Node }: { readonly Node: string }, { allows }: SharedRights): Reach {
   return isUuid(Node) ? 'all' : allows.reach('node', Node)
 }
 
-/** Returns how much the caller may see of the records of any node and service. */
+/** Returns how much of the whole catalog the token may see. */
 export function anyReach({ allows }: SharedRights): Reach {
   return allows.nodeReadAll() && allows.serviceReadAll() ? 'all' : 'some'
 }
 
-/** Returns how much the caller may see of a service that is asked for by name. */
+/** Returns how much of a named service the token may see. */
 export function serviceReach({ ServiceName }: { readonly ServiceName: string }, { allows }: SharedRights): Reach {
   return allows.reach('service', ServiceName)
 }
@@ -57,7 +59,7 @@ export function visibleInstances<R extends { readonly Nodes: readonly CheckServi
   return { reply: filtered ? { ...reply, Nodes: items } : reply, filtered }
 }
 
-/** Leaves out of nodes, and of all that is on them, what the caller may not see. */
+/** Removes the nodes, services and checks that the token may not see. */
 export function visibleNodeInfos<R extends { readonly Dump: readonly NodeInfo[] | null }>(
   reply: R,
   rights: SharedRights,

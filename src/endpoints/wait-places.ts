@@ -1,15 +1,15 @@
 /**
- * Places for those who wait for a change. There are so many on a server, and when all are taken, whoever holds the most
- * gives up the oldest of theirs: nobody can take them from the others.
+ * Limits the number of blocking queries on a server. When all slots are taken, the client with the most loses its
+ * oldest, so no client can starve the others.
  */
 import { FairPlaces, type Metrics, networkOf } from '#base'
 import { endpointError } from './errors.ts'
 
-/** Someone who waits. */
+/** A blocked request. */
 export interface ParkedWait {
-  /** Ends the wait as if its time were over, where there is an answer to give. */
+  /** Completes the request as if it had timed out, if a result is available locally. */
   finish(): void
-  /** Ends the wait with an error. */
+  /** Fails the request with an error. */
   fail(error: unknown): void
 }
 
@@ -26,7 +26,7 @@ export class WaitPlaces {
     return this.#places.taken
   }
 
-  /** Takes a place, for which another may have to end: that fails with TOO_MANY_WAITERS. */
+  /** Takes a slot. This may evict another request, which fails with TOO_MANY_WAITERS. */
   take(asker: string, waiting: ParkedWait): void {
     const gone = this.#places.take(asker, waiting)
     if (gone === undefined) return
@@ -34,7 +34,7 @@ export class WaitPlaces {
     gone.fail(endpointError('TOO_MANY_WAITERS', { limit: this.#places.limit }))
   }
 
-  /** Lets all who wait now go, with the answer that there is: this server is about to end. */
+  /** Completes all blocked requests with their current results, for server shutdown. */
   finishAll(): void {
     for (const waiting of this.#places.items()) waiting.finish()
   }
@@ -44,10 +44,10 @@ export class WaitPlaces {
   }
 
   /**
-   * Holds a place while `wait` goes on.
+   * Holds a slot while `wait` runs.
    *
-   * @param wait - gets a signal that is aborted with the caller's, and when the place had to be given up
-   * @throws HanseError TOO_MANY_WAITERS; what `wait` throws
+   * @param wait - receives a signal that aborts with the caller's signal or when the slot is evicted
+   * @throws HanseError TOO_MANY_WAITERS; errors from `wait`
    */
   async during<T>(
     asker: string,
@@ -55,7 +55,7 @@ export class WaitPlaces {
     wait: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const end = new AbortController()
-    // Only whoever was asked can answer.
+    // Only the remote side has a result, so `finish` does nothing.
     const waiting = { finish: () => {}, fail: (error: unknown) => end.abort(error) }
     this.take(asker, waiting)
     try {
@@ -71,8 +71,8 @@ export class WaitPlaces {
 }
 
 /**
- * Whom waits are counted for: an address and, where it is known, the token that came from there. A token alone may be that
- * of a whole fleet, an address alone that of a gateway or of a machine with many programs.
+ * Returns the key that blocking queries are counted under: the client's address plus, if known, its token. A token
+ * alone may be shared by a whole fleet, and an address alone by a gateway or by many processes on one host.
  */
 export function askerAt(remoteAddress = '', accessor = ''): string {
   return `${networkOf(remoteAddress)} ${accessor}`

@@ -1,39 +1,39 @@
 /**
- * How long calls wait: reads for a change, calls to other datacenters for their answer.
+ * Timeouts and jitter for blocking queries and for calls to other datacenters.
  */
 import type { Random } from '#base'
 
-/** The limits of waits, as the configuration sets them. */
+/** The configured timeouts. */
 export interface Waits {
-  /** `default_query_time`: a read without MaxQueryTime waits this long. */
+  /** `default_query_time`: the wait time of a blocking query without MaxQueryTime. */
   readonly defaultMs: number
-  /** `max_query_time`: the longest wait; what is asked above it is cut. */
+  /** `max_query_time`: the cap on a requested wait time. */
   readonly maxMs: number
-  /** `limits.rpc_client_timeout`: the longest time for a call to another datacenter that does not wait for a change. */
+  /** `limits.rpc_client_timeout`: the timeout of a non-blocking call to another datacenter. */
   readonly callMs: number
 }
 
 export const DEFAULT_WAITS: Waits = { defaultMs: 300_000, maxMs: 600_000, callMs: 60_000 }
-/** A wait is stretched by up to this part of itself, so that many do not end together. */
+/** Maximum jitter as a fraction of the wait time, so that blocking queries do not all time out at once. */
 const JITTER_FRACTION = 1 / 16
-/** The stretch has so many steps: the runtime keeps timers of one length together, and thousands of lengths are dear. */
+/** Jitter is quantized because Node.js keeps one timer list per duration, and thousands of lists are expensive. */
 const JITTER_STEPS = 16
-/** Added to the wait when another datacenter is asked: time for the way there and back. */
+/** Extra time for the round trip when a blocking query is forwarded to another datacenter. */
 const FORWARD_HOLD_MS = 7_000
 const NS_PER_MS = 1_000_000
 
-/** The asked wait in milliseconds: default and cap applied, jitter not. */
+/** Returns the requested wait time in milliseconds, with the default and the cap applied but no jitter. */
 export function cappedWaitMs({ defaultMs, maxMs }: Waits, maxQueryTimeNs: number): number {
   const askedMs = maxQueryTimeNs / NS_PER_MS
   return Math.min(askedMs > 0 ? askedMs : defaultMs, maxMs)
 }
 
-/** A wait in whole milliseconds, stretched by chance. */
+/** Adds jitter to a wait time and rounds it up to whole milliseconds. */
 export function stretchedMs(waitMs: number, random: Random): number {
   return Math.ceil(waitMs * (1 + (JITTER_FRACTION * random.int(JITTER_STEPS)) / JITTER_STEPS))
 }
 
-/** What another datacenter is asked, and how long it may take: longer for a read that waits for a change (`blocks`). */
+/** Returns the arguments and timeout for a forwarded call. A blocking query (`blocks`) gets a longer timeout. */
 export function forwardedWait<A extends object>(
   waits: Waits,
   args: A,
@@ -44,7 +44,7 @@ export function forwardedWait<A extends object>(
   }
   const waitMs = cappedWaitMs(waits, args.MaxQueryTime)
   return {
-    // The wait is said, so that it ends there when we expect it to: the other datacenter has defaults of its own.
+    // Send the wait time explicitly, because the other datacenter may have different defaults.
     args: { ...args, MaxQueryTime: Math.round(waitMs * NS_PER_MS) },
     timeoutMs: waitMs * (1 + JITTER_FRACTION) + FORWARD_HOLD_MS,
     blocks: true,

@@ -1,4 +1,6 @@
-/** What is wrong with a watch, and how its handlers fail. No URL of a handler is in a message: they hold secrets. */
+/**
+ * Errors of watch definitions and watch handlers. Messages never include a handler's URL, which may contain secrets.
+ */
 import { errorTable } from '#base'
 
 export const watchError = errorTable({
@@ -9,12 +11,12 @@ export const watchError = errorTable({
   WATCH_TYPE_UNKNOWN: {
     status: 400,
     message: ({ type, known }: { type: string; known: readonly string[] }) =>
-      `Watch type "${type}" is not known; there are ${known.join(', ')}`,
+      `Unknown watch type "${type}"; supported types: ${known.join(', ')}`,
   },
   WATCH_PARAMETER_MISSING: {
     status: 400,
     message: ({ type, parameter }: { type: string; parameter: string }) =>
-      `A watch of type "${type}" needs "${parameter}"`,
+      `A watch of type "${type}" requires "${parameter}"`,
   },
   WATCH_HANDLER_FAILED: {
     status: 500,

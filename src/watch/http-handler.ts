@@ -1,8 +1,8 @@
 /**
- * A handler that is called over HTTP: it gets the answer as JSON, and the index in X-Consul-Index.
+ * HTTP watch handler: it receives the result as JSON, with the index in X-Consul-Index.
  *
- * What it answers is read up to a limit and dropped; only its status counts. Its URL is in no message: such addresses
- * often hold a secret.
+ * Only the status of its response matters; the body is read up to a limit and discarded. Messages never include the
+ * URL, which often contains a secret.
  */
 import http from 'node:http'
 import https from 'node:https'
@@ -10,20 +10,20 @@ import { codeOf, messageOf } from '#base'
 import { withBodyLength } from '#client'
 
 export const DEFAULT_HANDLER_TIMEOUT_MS = 10_000
-/** How much of an answer is read, though it is dropped anyway; more ends the connection. */
+/** Maximum response bytes to read and discard before the connection is closed. */
 const MAX_ANSWER_BYTES = 65_536
 
-/** A handler's URL and how it is called; the headers are added to those that every handler gets. */
+/** An HTTP handler's URL and request settings. The headers are added to the standard ones. */
 export interface HttpHandler {
   readonly url: string
   readonly method: string
   readonly headers: Readonly<Record<string, readonly string[]>>
   readonly timeoutMs: number
-  /** Whether any certificate is accepted. */
+  /** Whether to skip certificate verification. */
   readonly skipVerify: boolean
 }
 
-/** Sends an answer to the handler once. @returns what went wrong; undefined where nothing did, or the signal ended it */
+/** Sends a result to the handler once. @returns the failure, or undefined on success or cancellation */
 export function callHandler(
   { url, method, headers, timeoutMs, skipVerify }: HttpHandler,
   { text, index }: { readonly text: string; readonly index: string },
@@ -42,10 +42,11 @@ export function callHandler(
       rejectUnauthorized: !skipVerify,
       signal: AbortSignal.any([signal, limit]),
     })
-    call.on('error', (error) => done(limit.aborted ? `no answer in ${timeoutMs} ms` : reasonOf(error)))
+    call.on('error', (error) => done(limit.aborted ? `no response within ${timeoutMs} ms` : reasonOf(error)))
     call.on('response', (response) => {
       const { statusCode = 0 } = response
-      const verdict = statusCode >= 200 && statusCode < 300 ? undefined : `its answer has status ${statusCode}`
+      const verdict =
+        statusCode >= 200 && statusCode < 300 ? undefined : `the handler responded with status ${statusCode}`
       let bytes = 0
       response.on('data', (chunk: Buffer) => {
         bytes += chunk.length

@@ -1,6 +1,6 @@
 /**
- * watch/: what is asked of an agent again and again, and what is done with each answer that differs: by `hanse watch`, and
- * by the agent for its own configuration.
+ * watch/: blocking queries that run a handler on each change, for `hanse watch` and for the watches in the agent's
+ * configuration.
  */
 export { watchError } from './errors.ts'
 export { callHandler, DEFAULT_HANDLER_TIMEOUT_MS, type HttpHandler } from './http-handler.ts'

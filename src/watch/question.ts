@@ -1,11 +1,11 @@
 /**
- * What can be watched: which question each type asks, and what of the answer a handler gets.
+ * The watch types: the blocking query behind each type, and the part of its response that the handler receives.
  */
 import { type BlockingQuery, type Query, segment } from '#client'
 import { type JsonValue, parseGoJson } from '#codec'
 import { watchError } from './errors.ts'
 
-/** A watch as users write it, on the command line and in a configuration. Empty text is the same as none. */
+/** A watch as specified on the command line or in a configuration file. An empty string counts as unset. */
 export interface WatchParameters {
   readonly type?: string | undefined
   readonly key?: string | undefined
@@ -19,12 +19,15 @@ export interface WatchParameters {
   readonly filter?: string | undefined
 }
 
-/** The blocking query behind a watch, and the function that takes from its answer what the handler gets. */
+/** The blocking query of a watch, with the function that extracts the handler's input from its response. */
 export interface WatchedQuestion extends BlockingQuery {
   readonly query: Query
-  /** What the handler gets of an answer; undefined body: there is nothing under that name. */
+  /** Extracts the handler's input. `body` is undefined if the resource does not exist. */
   pick(body: string | undefined): JsonValue
-  /** For an answer that lists events and no state: the field that tells them apart. A handler gets each event once. */
+  /**
+   * For a response that lists events instead of state: the field that identifies an event. The handler gets each event
+   * once.
+   */
   readonly newsBy?: string
 }
 
@@ -82,7 +85,7 @@ export const WATCH_TYPES: readonly string[] = Object.keys(TYPES)
 /** The slashes of a key are part of the path. */
 const keyPath = (key: string): string => key.split('/').map(segment).join('/')
 
-/** Returns what a watch asks the agent. @throws WATCH_NO_TYPE, WATCH_TYPE_UNKNOWN, WATCH_PARAMETER_MISSING */
+/** Returns the blocking query for a watch. @throws WATCH_NO_TYPE, WATCH_TYPE_UNKNOWN, WATCH_PARAMETER_MISSING */
 export function questionOf(parameters: WatchParameters): WatchedQuestion {
   const { type = '' } = parameters
   if (type === '') throw watchError('WATCH_NO_TYPE', {})

@@ -1,29 +1,29 @@
 /**
- * A handler that is a program: it gets the answer as JSON on its standard input and the index in CONSUL_INDEX.
+ * Script watch handler: it receives the result as JSON on standard input, with the index in CONSUL_INDEX.
  */
 import type { Writable } from 'node:stream'
 import { runProgram } from '#base'
 
-/** How long a handler has between SIGTERM and SIGKILL. */
+/** Grace period between SIGTERM and SIGKILL. */
 const GRACE_MS = 2_000
 
-/** The program that a watch runs for each new answer: its arguments, or a line for `sh -c`. */
+/** The command that a watch runs for each change: an argument list, or a command line for `sh -c`. */
 export interface ScriptHandler {
   readonly words: readonly string[]
-  /** Whether the words are joined to one line for a shell. */
+  /** Whether to join the arguments and run them in a shell. */
   readonly shell: boolean
 }
 
-/** The environment that the program gets, and where its output goes. */
+/** The handler's environment and output streams. */
 export interface ScriptIo {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly stdout: Writable
   readonly stderr: Writable
-  /** Ends the program. */
+  /** Terminates the handler process. */
   readonly signal: AbortSignal
 }
 
-/** Runs the program to its end. @returns what went wrong; undefined where nothing did, or the signal ended it */
+/** Runs the handler to completion. @returns the failure, or undefined on success or cancellation */
 export async function runHandler(
   { words, shell }: ScriptHandler,
   { text, index }: { readonly text: string; readonly index: string },
@@ -38,5 +38,5 @@ export async function runHandler(
   })
   if (io.signal.aborted || (end.kind === 'exit' && end.code === 0)) return undefined
   if (end.kind === 'failure') return end.reason
-  return end.kind === 'exit' ? `exit status ${end.code}` : `it was killed by ${end.signal}`
+  return end.kind === 'exit' ? `exit status ${end.code}` : `killed by ${end.signal}`
 }

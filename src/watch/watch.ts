@@ -1,38 +1,43 @@
 /**
- * Follows the answer to a question: a handler runs first with what is there, then once for each answer that differs from
- * the last; one run ends before the next begins. Failures are reported, and the question is asked again. Of events a handler gets
- * those since its last run, and none at first: the ones that are there may have been handled before.
+ * Runs a watch: calls the handler with the current result and then once per change, one call at a time. Failures are
+ * reported and the query is retried.
+ *
+ * An event watch passes only the events since the last call, and none on the first call, because existing events may
+ * already have been handled.
  */
 import { type BackoffLimits, type Clock, messageOf, type Random } from '#base'
 import { type ApiAnswer, type Ask, blockingAnswers, follow } from '#client'
 import { goJson, type JsonValue } from '#codec'
 import type { WatchedQuestion } from './question.ts'
 
-/** Long pauses, as those of Consul's watches: whoever watches has a handler that can wait. */
+/** A long backoff, as in Consul's watches, since handlers are not latency-sensitive. */
 const RETRY: BackoffLimits = { minMs: 5_000, maxMs: 180_000 }
 
 const picked = ({ pick }: WatchedQuestion, { status, body }: ApiAnswer): JsonValue =>
   pick(status === 404 ? undefined : body.toString('utf8'))
 
-/** Asks once and returns what a handler would get. @param ask - gives an answer with status 200, or 404 where there is nothing */
+/**
+ * Queries once and returns the handler's input. @param ask - returns a response with status 200, or 404 if the resource
+ * does not exist
+ */
 export async function watched(ask: Ask, question: WatchedQuestion): Promise<JsonValue> {
   return picked(question, await ask(question.path, question.query))
 }
 
-/** How a watch asks its question, and what it does with new answers and with failures. */
+/** The request function and callbacks of a watch. */
 export interface WatchOptions {
   readonly ask: Ask
   readonly clock: Clock
   readonly random: Random
   readonly signal: AbortSignal
-  /** It reports its failures itself. @param text - the answer as JSON */
+  /** Runs the handler, which reports its own failures. @param text - the result as JSON */
   handle(text: string, index: string): Promise<void>
   warn(line: string): void
-  /** Called when something that had failed works again. */
+  /** Called when the watch recovers from a failure. */
   onRecovery(): void
 }
 
-/** Calls the handler for each new answer. Resolves when the signal is aborted and the handler has ended. */
+/** Calls the handler for each change. Resolves once the signal is aborted and the handler has finished. */
 export async function runWatch(question: WatchedQuestion, options: WatchOptions): Promise<void> {
   const { handle, warn } = options
   let shown: string | undefined
@@ -52,7 +57,7 @@ export async function runWatch(question: WatchedQuestion, options: WatchOptions)
   })
 }
 
-/** Makes a filter that leaves out of each answer the entries of the one before. It returns undefined where none is left. */
+/** Returns a filter that removes the entries of the previous result. The filter returns undefined if none remain. */
 function newsFilter(key: string | undefined): (answer: JsonValue) => JsonValue | undefined {
   if (key === undefined) return (answer) => answer
   let known: ReadonlySet<JsonValue | undefined> | undefined
@@ -63,7 +68,7 @@ function newsFilter(key: string | undefined): (answer: JsonValue) => JsonValue |
   return (answer) => {
     const entries = Array.isArray(answer) ? answer : []
     const before = known
-    // An agent that was restarted lists no events. Those that were handled stay known.
+    // A restarted agent lists no events. Keep remembering the events that were already handled.
     if (before === undefined || entries.length > 0) known = new Set(entries.map(nameOf))
     if (before === undefined) return []
     const news = entries.filter((entry) => !before.has(nameOf(entry)))

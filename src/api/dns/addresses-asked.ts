@@ -1,5 +1,5 @@
 /**
- * Questions for the addresses of a host, and what other servers answer to them: addresses, and the aliases on the way. Pure.
+ * Encodes DNS address queries and parses the addresses and CNAME records in the responses. The functions are pure.
  *
  * Source: RFC 1035 §4, with compressed names (§4.1.4).
  */
@@ -21,11 +21,11 @@ import {
 
 export interface FoundAddresses {
   readonly records: readonly DnsRecord[]
-  /** Whether there are more than fitted into the message. */
+  /** Whether the response was truncated. */
   readonly truncated: boolean
 }
 
-/** A question for records of one type, whose ID is for the sender to set. */
+/** Encodes a query for one record type. The sender sets the ID. */
 export function writeAddressQuestion(name: WireName, type: number): Buffer {
   const message = Buffer.alloc(HEADER_BYTES + name.wire.length + 4)
   message.writeUInt16BE(FLAG_RD, 2)
@@ -36,7 +36,7 @@ export function writeAddressQuestion(name: WireName, type: number): Buffer {
   return message
 }
 
-/** Reads A, AAAA and CNAME records of an answer, in its order. @throws HanseError DNS_MESSAGE */
+/** Reads the A, AAAA and CNAME records of a response, in order. @throws HanseError DNS_MESSAGE */
 export function readAddresses(message: Buffer): FoundAddresses {
   if (message.length < HEADER_BYTES) throw malformed('shorter than a header')
   const flags = message.readUInt16BE(2)
@@ -47,10 +47,10 @@ export function readAddresses(message: Buffer): FoundAddresses {
   const records: DnsRecord[] = []
   for (let left = message.readUInt16BE(6); left > 0; left--) {
     const { labels, end } = nameAt(message, at)
-    if (end + 10 > message.length) throw malformed('a record is cut off')
+    if (end + 10 > message.length) throw malformed('a record is truncated')
     const start = end + 10
     at = start + message.readUInt16BE(end + 8)
-    if (at > message.length) throw malformed('a record is cut off')
+    if (at > message.length) throw malformed('a record is truncated')
     const [type, ttlSeconds] = [message.readUInt16BE(end), message.readUInt32BE(end + 4)]
     const bytes = Buffer.from(message.subarray(start, at))
     const name = wireNameOf(labels)
@@ -64,7 +64,7 @@ export function readAddresses(message: Buffer): FoundAddresses {
   return { records, truncated }
 }
 
-/** A name, parts of which may stand earlier in the message. @returns its labels, and where it ends in place */
+/** Reads a name that may be compressed. @returns its labels and the offset after it */
 function nameAt(message: Buffer, start: number): { labels: string[]; end: number } {
   const labels: string[] = []
   let at = start
@@ -72,11 +72,11 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
   let bytes = 0
   for (;;) {
     const length = message[at]
-    if (length === undefined) throw malformed('a name is cut off')
+    if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return { labels, end: end ?? at + 1 }
     if ((length & POINTER) === POINTER) {
       const to = ((length & ~POINTER) << 8) | (message[at + 1] ?? 0)
-      // Only backwards, so that pointers cannot form a loop.
+      // Pointers must point backwards, so that they cannot form a loop.
       if (to >= at) throw malformed('a name points forward')
       end ??= at + 2
       at = to
@@ -84,7 +84,7 @@ function nameAt(message: Buffer, start: number): { labels: string[]; end: number
     }
     bytes += 1 + length
     if (length > MAX_LABEL_BYTES || bytes >= MAX_NAME_BYTES) throw malformed('a name or a label is too long')
-    if (at + 1 + length > message.length) throw malformed('a name is cut off')
+    if (at + 1 + length > message.length) throw malformed('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
     at += 1 + length
   }

@@ -1,28 +1,31 @@
 /**
- * Encoded answers by the bytes of their question, so that a repeated question costs a copy.
+ * Cache of encoded DNS answers, keyed by the query bytes, so that a repeated query costs one buffer copy.
  *
- * An entry holds several encodings of one resolution, each in another random order; they are used in turn, and from time to time
- * one is made anew, so that over many questions every instance has its share. An entry is good until something that it was made
- * from changes: records, the token of DNS, or that token's rights.
+ * An entry holds several encodings of one resolution, each in a different random order. They are served round-robin and
+ * periodically regenerated, so that load spreads over all instances. An entry is invalidated when its records, the DNS
+ * token or that token's permissions change.
  */
 import type { Resolution } from './resolution.ts'
 
-/** Questions kept; the oldest goes first. */
+/** Maximum cached queries. The oldest is evicted first. */
 export const MAX_ENTRIES = 4096
 /**
- * Memory for answers and what they are made from. One name has very many spellings, and a large service long answers over TCP: by
- * number alone they would take gigabytes.
+ * Memory limit for answers and their resolutions. One name has many case variants and a large service has long TCP
+ * answers, so a count limit alone would allow gigabytes.
  */
 export const MAX_KEPT_BYTES = 64 * 1024 * 1024
-/** What a unit of a resolution takes, which its entry keeps to encode it anew. */
+/** Approximate size of one unit of a resolution, which the entry retains for re-encoding. */
 const UNIT_BYTES = 512
 /** Approximate size of an entry with its parsed question and closures. */
 const ENTRY_BYTES = 1024
-/** Longest question that is kept. */
+/** Longer queries are not cached. */
 export const MAX_KEY_BYTES = 320
-/** Orders kept per question. */
+/** Record orders cached per query. */
 const VARIANTS = 8
-/** An order is made anew after this many answers from the entry. It shares no factor with VARIANTS, so that each has its turn. */
+/**
+ * One variant is regenerated after this many hits. It is coprime with VARIANTS, so that every variant is eventually
+ * regenerated.
+ */
 const RENEW_EVERY = 65
 
 interface CachedAnswer {
@@ -31,16 +34,16 @@ interface CachedAnswer {
   readonly balanced: boolean
   readonly variants: Buffer[]
   uses: number
-  /** All that it holds. */
+  /** Total memory retained by the entry. */
   bytes: number
-  /** Told when it is forgotten, for those to whom it was lent. */
+  /** Called on eviction, to invalidate the copies in worker threads. */
   onDropped: (() => void) | undefined
 }
 
-/** An entry that others may answer from, until it is outdated. */
+/** A cache entry that worker threads may serve until it is invalidated. */
 export interface LendableEntry {
   readonly entry: object
-  /** Whether its answers are in many orders, to be used in turn. */
+  /** Whether the answer has several orders, to be served round-robin. */
   readonly isBalanced: boolean
   readonly onOutdated: (callback: () => void) => () => void
 }
@@ -48,11 +51,11 @@ export interface LendableEntry {
 export class AnswerCache {
   readonly #entries = new Map<string, CachedAnswer>()
   readonly #token: () => string
-  /** The token that all entries were made with. */
+  /** The token that all current entries were resolved with. */
   #madeWith = ''
   #bytes = 0
 
-  /** @param token - gives the token whose rights DNS answers have */
+  /** @param token - returns the ACL token used for DNS queries */
   constructor(token: () => string) {
     this.#token = token
   }
@@ -61,7 +64,7 @@ export class AnswerCache {
     return this.#entries.size
   }
 
-  /** A copy of a kept answer with the question's ID, or undefined. */
+  /** Returns a copy of the cached answer with the query's ID, or undefined on a miss. */
   answer(key: string, message: Buffer): Buffer | undefined {
     const token = this.#token()
     if (token !== this.#madeWith) {
@@ -87,7 +90,7 @@ export class AnswerCache {
     return out
   }
 
-  /** What is kept for a question, where it was answered from there a moment ago. */
+  /** Returns the entry of a query that was just served from the cache, for publishing to worker threads. */
   lend(key: string): LendableEntry | undefined {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined
@@ -102,7 +105,7 @@ export class AnswerCache {
     return { entry, isBalanced: entry.balanced, onOutdated }
   }
 
-  /** @param encode - makes the answer in a new random order each time */
+  /** Stores a resolution. @param encode - encodes the answer in a new random order on each call */
   keep(key: string, found: Resolution, encode: () => Buffer): void {
     if (found.sources === undefined) return
     this.#drop(key)
@@ -146,7 +149,7 @@ function next(entry: CachedAnswer): Buffer {
   const use = entry.uses++
   const slot = entry.balanced ? use % VARIANTS : 0
   const known = entry.variants[slot]
-  // Also where there is only one order: the answer may hold the serial of the zone, which moves on.
+  // Regenerate even a single variant, because the answer may contain the zone's SOA serial, which advances.
   const renew = known === undefined || use % RENEW_EVERY === RENEW_EVERY - 1
   if (!renew) return known
   const made = unpooled(entry.encode())

@@ -1,5 +1,6 @@
 /**
- * A resolution → a message that fits: shuffled, limited in number, and cut to the transport's size. Pure but for chance.
+ * Encodes a resolution as a DNS message: shuffles the records, limits their number and truncates to the transport's
+ * size. Pure except for the shuffle.
  */
 import type { Random } from '#base'
 import { type DnsRecord, MAX_MESSAGE_BYTES, PLAIN_UDP_BYTES, type Question, type Reply, TYPE } from './message.ts'
@@ -7,10 +8,10 @@ import { writeReply } from './message-writer.ts'
 import type { Resolution, Unit } from './resolution.ts'
 import type { DnsSettings } from './settings.ts'
 
-/** How a question came, which says how long its answer may be. */
+/** The transport of a query, which determines the maximum response size. */
 export type Transport = 'udp' | 'tcp'
 
-/** The answer's bytes, with the question's ID. */
+/** Encodes the response, with the query's ID. */
 export function fit(
   question: Question,
   found: Resolution,
@@ -59,7 +60,7 @@ function limitedByTransport(count: number, total: number, settings: DnsSettings)
   return count < total && count === settings.udpAnswerLimit
 }
 
-/** `count` of the units in random order: the first steps of a Fisher-Yates shuffle. */
+/** Picks `count` units in random order with a partial Fisher-Yates shuffle. */
 function picked(units: readonly Unit[], count: number, random: Random): Unit[] {
   const out = [...units]
   for (let index = 0; index < count; index++) {
@@ -73,7 +74,7 @@ function picked(units: readonly Unit[], count: number, random: Random): Unit[] {
   return out.slice(0, count)
 }
 
-/** The most units that fit. Units are much alike, so the first guess is close. */
+/** Encodes as many units as fit. Units have similar sizes, so the first estimate is close. */
 function cutToSize(
   units: readonly Unit[],
   allBytes: number,

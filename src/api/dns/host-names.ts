@@ -1,8 +1,8 @@
 /**
- * Services and nodes that are at a host name instead of an address: the answer has the addresses behind it too, as stub
- * resolvers do not follow an alias themselves.
+ * CNAME chasing for services and nodes whose address is a host name. The answer includes the host's addresses, because
+ * stub resolvers do not follow aliases themselves.
  *
- * Names of our own domains are looked up here, others are asked of the recursors.
+ * Names in our own domains are resolved locally, and other names through the recursors.
  */
 import { type Random, shuffled } from '#base'
 import { type FoundAddresses, readAddresses, writeAddressQuestion } from './addresses-asked.ts'
@@ -10,25 +10,25 @@ import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts
 import type { Recursor, RecursorSettings } from './recursor.ts'
 import { alone, type Resolution, type Unit } from './resolution.ts'
 
-/** Names of our own that lead to each other are followed this far, so that a loop ends. */
+/** Maximum CNAME chain length within our own domains, which breaks loops. */
 export const MAX_ALIASES = 3
-/** Host names of one answer whose addresses are looked up; instances beyond are named without them. */
+/** Maximum host names resolved per answer. Further instances are returned without addresses. */
 const MAX_HOSTS = 16
 
 export interface Asked {
   readonly address: string
-  /** The token whose rights the answer has, where there is access control. */
+  /** The ACL token for the query, if ACLs are enabled. */
   readonly token: string
-  /** Aborted when the question has lost its place. */
+  /** Aborted when the query is evicted from its slot. */
   readonly signal: AbortSignal
-  /** Aliases that may still be followed. */
+  /** How many more aliases may be followed. */
   readonly aliasesLeft: number
 }
 
 export interface HostNamesOptions {
   readonly random: Random
   readonly recursor: Pick<Recursor, 'ask'>
-  /** Answers a question about one of our own names. */
+  /** Resolves a name in one of our own domains. */
   readonly resolve: (question: Question, asked: Asked) => Resolution | Promise<Resolution> | 'foreign'
 }
 
@@ -39,7 +39,7 @@ export class HostNames {
     this.#options = options
   }
 
-  /** The same answer, with the addresses of the hosts that it names. */
+  /** Adds the addresses of the host names in an answer. */
   follow(
     question: Question,
     found: Resolution,
@@ -51,7 +51,7 @@ export class HostNames {
     const aliases = found.units.filter(({ answer }) => answer.type === TYPE.CNAME)
     if (aliases.length === 0) return found
     const others = found.units.filter(({ answer }) => answer.type !== TYPE.CNAME)
-    // An alias stands alone (RFC 2181 §10.1), so instances with an address of their own come first.
+    // A CNAME cannot coexist with other records (RFC 2181 §10.1), so instances with an IP address take precedence.
     if (others.some(({ answer }) => isAddress(answer))) return { ...found, units: others }
     const alias = aliases[this.#options.random.int(aliases.length)]
     if (alias === undefined || alias.answer.data.kind !== 'name') return found
@@ -66,7 +66,7 @@ export class HostNames {
     return aliases.length === 1 ? found : named([])
   }
 
-  /** Undefined where there is nobody to ask. */
+  /** Resolves a host name. Returns undefined if the alias limit is reached or there is no recursor for it. */
   #addresses(
     host: WireName,
     question: Question,
@@ -110,7 +110,7 @@ export class HostNames {
   }
 }
 
-/** Undefined for an answer that cannot be read: the host is named without addresses then. */
+/** Parses a response. Returns undefined if it is malformed, and the host is then returned without addresses. */
 function addressesOf(answer: Buffer): FoundAddresses | undefined {
   try {
     return readAddresses(answer)
@@ -119,7 +119,7 @@ function addressesOf(answer: Buffer): FoundAddresses | undefined {
   }
 }
 
-/** Each target that has no address yet gets those of its host. */
+/** Adds addresses for each SRV target that has none yet. */
 function withTargets(
   found: Resolution,
   look: (host: WireName, type: number) => Promise<readonly DnsRecord[]> | undefined,
@@ -141,7 +141,7 @@ function withTargets(
   return Promise.all(completed).then((units) => ({ ...found, units, sources: undefined }))
 }
 
-/** The type of address that a question wants to have behind an alias; undefined: it wants none. */
+/** Returns the address type to resolve behind an alias for this query type, or undefined for none. */
 function typeBehind(type: number): number | undefined {
   if (type === TYPE.AAAA) return TYPE.AAAA
   return type === TYPE.A || type === TYPE.ANY || type === TYPE.TXT ? TYPE.A : undefined
@@ -151,7 +151,7 @@ function isAddress({ type }: DnsRecord): boolean {
   return type === TYPE.A || type === TYPE.AAAA
 }
 
-/** A record may be kept no longer than the one that led to it. */
+/** Caps a record's TTL at the TTL of the record that pointed to it. */
 function lasting(record: DnsRecord, ttlSeconds: number): DnsRecord {
   return { ...record, ttlSeconds: Math.min(record.ttlSeconds, ttlSeconds) }
 }

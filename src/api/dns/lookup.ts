@@ -1,5 +1,6 @@
 /**
- * What a name asks for: a node, a service, an address, the zone itself, or nothing of ours. Pure.
+ * Parses a DNS name into a lookup: a node, a service, an address, the zone itself, or a foreign name. The functions are
+ * pure.
  */
 import { bytesToIp } from '#base'
 
@@ -9,12 +10,12 @@ export type Lookup =
       readonly kind: 'service'
       readonly service: string
       readonly tag: string
-      /** Whether its own instances are wanted, those that the mesh calls, or the ingress gateways before it. */
+      /** Selects the service's own instances, its mesh-capable instances, or its ingress gateways. */
       readonly of: 'service' | 'connect' | 'ingress'
       readonly datacenter: string
       readonly domain: string
     }
-  /** The address that stands for the whole service, or for a port of it. */
+  /** The virtual IP of a service or of one of its named ports. */
   | {
       readonly kind: 'virtual'
       readonly service: string
@@ -23,25 +24,25 @@ export type Lookup =
       readonly datacenter: string
       readonly domain: string
     }
-  /** `query`: its name or ID. */
+  /** A prepared query, by name or ID. */
   | { readonly kind: 'query'; readonly query: string; readonly datacenter: string; readonly domain: string }
   | { readonly kind: 'address'; readonly address: string; readonly domain: string }
   | { readonly kind: 'reverse'; readonly address: string; readonly domain: string }
-  /** A name of our zone that stands for nothing. */
+  /** A name in our zone that matches no lookup form. */
   | { readonly kind: 'nothing'; readonly domain: string }
   | { readonly kind: 'foreign' }
 
 const KINDS = ['node', 'service', 'connect', 'virtual', 'ingress', 'query', 'addr'] as const
 type KindName = (typeof KINDS)[number]
 
-/** The domains that this server answers for, and the datacenter that a name without one means. */
+/** The domains that this server is authoritative for, and the default datacenter. */
 export interface Zone {
   readonly domain: string
   readonly altDomain: string
   readonly datacenter: string
 }
 
-/** @param asked - labels of the question, in any case */
+/** @param asked - the labels of the question, in any case */
 export function lookupOf(asked: readonly string[], zone: Zone): Lookup {
   const labels = asked.map((label) => label.toLowerCase())
   const reverse = reverseAddress(labels)
@@ -85,7 +86,7 @@ function splitKind(parts: readonly string[]): Split | undefined {
   if (last !== undefined) return { kind: last, name: parts.slice(0, -1), datacenter: undefined }
   const before = kindName(parts.at(-2))
   if (before !== undefined) return { kind: before, name: parts.slice(0, -2), datacenter: parts.at(-1) }
-  // RFC 2782 names may leave out "service".
+  // RFC 2782 names may omit the "service" label.
   const [service, tag, datacenter] = parts
   const isShort = service?.startsWith('_') && tag?.startsWith('_') && parts.length <= 3
   return isShort ? { kind: 'service', name: parts.slice(0, 2), datacenter } : undefined
@@ -133,7 +134,7 @@ function serviceLookup(name: readonly string[], datacenter: string, domain: stri
   return { kind: 'service', service, tag: name.slice(0, -1).join('.'), of: 'service', datacenter, domain }
 }
 
-/** The name of a query, as RFC 2782 writes it (`_name._protocol`) or as it is; it may have dots. */
+/** Extracts a prepared query's name, in RFC 2782 form (`_name._protocol`) or plain. The name may contain dots. */
 function queryName(name: readonly string[]): string {
   const isProtocolLast = name.length > 1 && name[0]?.startsWith('_') && name.at(-1)?.startsWith('_')
   return isProtocolLast ? name.slice(0, -1).join('.').slice(1) : name.join('.')
@@ -146,7 +147,7 @@ function addressLookup(name: readonly string[], domain: string): Lookup | undefi
   return address === undefined ? undefined : { kind: 'address', address, domain }
 }
 
-/** The address of `….in-addr.arpa` and `….ip6.arpa`. */
+/** Parses the address in `….in-addr.arpa` and `….ip6.arpa` names. */
 function reverseAddress(labels: readonly string[]): string | undefined {
   if (labels.at(-1) !== 'arpa') return undefined
   const digits = labels.slice(0, -2).reverse()

@@ -1,5 +1,5 @@
 /**
- * Writing DNS answers: records, and names that point to earlier ones.
+ * Encodes DNS responses, with name compression.
  *
  * Source: RFC 1035 §4.1, RFC 2782 (targets are not compressed), RFC 6891 (EDNS).
  */
@@ -31,7 +31,7 @@ const MAX_POINTED = 0x3fff
 class Writer {
   #bytes = Buffer.allocUnsafe(4096)
   #at = 0
-  /** Lower-case name or suffix of one → where it stands. */
+  /** Lower-case name or name suffix → its offset in the message. */
   readonly #names = new Map<string, number>()
   readonly #compress: boolean
 
@@ -75,20 +75,20 @@ class Writer {
     this.#bytes[at + 1] = value
   }
 
-  /** The name that was asked, which stands behind the header. */
+  /** Writes the question name, which is located right after the header. */
   asked(labels: readonly string[]): void {
     if (this.#compress && this.#at > HEADER_BYTES) this.u16(POINTER_16 | HEADER_BYTES)
     else this.#suffixes(labels)
   }
 
-  /** A name that may point to an earlier one, whole or in part. */
+  /** Writes a name, compressing all or part of it if possible. */
   name(name: WireName): void {
     const known = this.#compress ? this.#names.get(name.key) : undefined
     if (known !== undefined) this.u16(POINTER_16 | known)
     else this.#suffixes(name.labels)
   }
 
-  /** A name that is written out; later ones may point to it. */
+  /** Writes a name uncompressed. Later names may still point to it. */
   plain(name: WireName): void {
     if (this.#at <= MAX_POINTED && !this.#names.has(name.key)) this.#names.set(name.key, this.#at)
     this.raw(name.wire)
@@ -116,7 +116,7 @@ export interface WriteOptions {
   readonly compress: boolean
 }
 
-/** Writes an answer; its ID and RD flag are those of the question. */
+/** Encodes a response with the query's ID and RD flag. */
 export function writeReply(question: Question, reply: Reply, options: WriteOptions = { compress: true }): Buffer {
   const writer = new Writer(options.compress)
   writer.u16(question.id)
@@ -184,7 +184,7 @@ function writeOpt(writer: Writer, edns: Edns, rcode: number): void {
   if (edns.subnet !== undefined) writer.raw(edns.subnet)
 }
 
-/** FORMERR for a message whose question cannot be read: the header alone. */
+/** Encodes a header-only FORMERR response to an unparsable query. */
 export function writeFormatError(message: Buffer): Buffer {
   const out = Buffer.alloc(HEADER_BYTES)
   message.copy(out, 0, 0, 2)
@@ -195,7 +195,7 @@ export function writeFormatError(message: Buffer): Buffer {
 
 const TXT_CHUNK_BYTES = 255
 
-/** A text as TXT data: strings of at most 255 bytes. */
+/** Encodes text as TXT data, in strings of at most 255 bytes. */
 export function txtData(text: string): RecordData {
   const bytes = Buffer.from(text)
   const parts: Buffer[] = []

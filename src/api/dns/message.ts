@@ -1,5 +1,5 @@
 /**
- * DNS messages: their parts, and reading questions. Only what a server of names needs; pure. Writing is message-writer.ts.
+ * DNS message types and query parsing, limited to what a name server needs. Encoding is in message-writer.ts.
  *
  * Source: RFC 1035 §4, RFC 2782 (SRV), RFC 6891 (EDNS), RFC 7871 (client subnet).
  */
@@ -26,7 +26,7 @@ export const HEADER_BYTES = 12
 /** UDP without EDNS. RFC 1035 §4.2.1. */
 export const PLAIN_UDP_BYTES = 512
 export const MAX_MESSAGE_BYTES = 65_535
-/** Longest query that is read; a question is at most 259 bytes. */
+/** Maximum size of a query message. The question itself is at most 259 bytes. */
 export const MAX_QUERY_BYTES = 4096
 export const MAX_NAME_BYTES = 255
 export const MAX_LABEL_BYTES = 63
@@ -39,11 +39,11 @@ export const FLAG_RD = 0x0100
 export const FLAG_RA = 0x0080
 export const OPCODE_SHIFT = 11
 
-/** What a question says by its OPT record: how long an answer may be, and from where it is asked. */
+/** The EDNS options of a query: maximum UDP response size, version and client subnet. */
 export interface Edns {
   readonly udpBytes: number
   readonly version: number
-  /** The client-subnet option as it came, echoed in the answer. */
+  /** The raw client-subnet option, which is echoed in the response. */
   readonly subnet: Buffer | undefined
 }
 
@@ -51,22 +51,25 @@ export interface Question {
   readonly id: number
   readonly opcode: number
   readonly recursionDesired: boolean
-  /** Labels as they were sent; a dot inside one is part of it. */
+  /** The labels as sent. A label may contain a dot. */
   readonly labels: readonly string[]
   readonly type: number
   readonly class: number
   readonly edns: Edns | undefined
 }
 
-/** @throws HanseError DNS_MESSAGE when it is no query: cut off, not one question, a bad name or OPT record */
+/**
+ * Parses a query. @throws HanseError DNS_MESSAGE if it is truncated, does not have exactly one question, or has a bad
+ * name or OPT record
+ */
 export function readQuestion(message: Buffer): Question {
   if (message.length < HEADER_BYTES) throw malformed('shorter than a header')
   if (message.length > MAX_QUERY_BYTES) throw malformed(`longer than ${MAX_QUERY_BYTES} bytes`)
   const flags = message.readUInt16BE(2)
-  if ((flags & FLAG_QR) !== 0) throw malformed('an answer, not a question')
+  if ((flags & FLAG_QR) !== 0) throw malformed('a response, not a query')
   if (message.readUInt16BE(4) !== 1) throw malformed('not exactly one question')
   const { labels, end } = readName(message, HEADER_BYTES)
-  if (end + 4 > message.length) throw malformed('the question is cut off')
+  if (end + 4 > message.length) throw malformed('the question is truncated')
   return {
     id: message.readUInt16BE(0),
     opcode: (flags >> OPCODE_SHIFT) & 0xf,
@@ -78,23 +81,23 @@ export function readQuestion(message: Buffer): Question {
   }
 }
 
-/** A name in a question: no compression there, so no pointer is followed. */
+/** Reads the question name, which cannot be compressed. */
 function readName(message: Buffer, start: number): { labels: string[]; end: number } {
   const labels: string[] = []
   let at = start
   for (;;) {
     const length = message[at]
-    if (length === undefined) throw malformed('a name is cut off')
+    if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return { labels, end: at + 1 }
     if (length > MAX_LABEL_BYTES) throw malformed('a name is compressed or has a label above 63 bytes')
     if (at + 1 + length - start >= MAX_NAME_BYTES) throw malformed('a name is longer than 255 bytes')
-    if (at + 1 + length > message.length) throw malformed('a name is cut off')
+    if (at + 1 + length > message.length) throw malformed('a name is truncated')
     labels.push(message.toString('latin1', at + 1, at + 1 + length))
     at += 1 + length
   }
 }
 
-/** The OPT record, looked for among the records behind the question. */
+/** Finds the OPT record among the records after the question. */
 function readEdns(message: Buffer, start: number): Edns | undefined {
   const others = message.readUInt16BE(6) + message.readUInt16BE(8)
   const records = others + message.readUInt16BE(10)
@@ -102,10 +105,10 @@ function readEdns(message: Buffer, start: number): Edns | undefined {
   let at = start
   for (let index = 0; index < records; index++) {
     at = skipName(message, at)
-    if (at + 10 > message.length) throw malformed('a record is cut off')
+    if (at + 10 > message.length) throw malformed('a record is truncated')
     const length = message.readUInt16BE(at + 8)
     const end = at + 10 + length
-    if (end > message.length) throw malformed('a record is cut off')
+    if (end > message.length) throw malformed('a record is truncated')
     if (message.readUInt16BE(at) === TYPE.OPT && index >= others) {
       if (found !== undefined) throw malformed('two OPT records')
       found = {
@@ -123,7 +126,7 @@ function skipName(message: Buffer, start: number): number {
   let at = start
   for (;;) {
     const length = message[at]
-    if (length === undefined) throw malformed('a name is cut off')
+    if (length === undefined) throw malformed('a name is truncated')
     if (length === 0) return at + 1
     if ((length & POINTER) === POINTER) return at + 2
     if (length > MAX_LABEL_BYTES) throw malformed('a label above 63 bytes')
@@ -135,14 +138,14 @@ function subnetOf(options: Buffer): Buffer | undefined {
   let at = 0
   while (at + 4 <= options.length) {
     const end = at + 4 + options.readUInt16BE(at + 2)
-    if (end > options.length) throw malformed('an EDNS option is cut off')
+    if (end > options.length) throw malformed('an EDNS option is truncated')
     if (options.readUInt16BE(at) === CLIENT_SUBNET_OPTION) return Buffer.from(options.subarray(at, end))
     at = end
   }
   return undefined
 }
 
-/** The address of the client-subnet option, as far as it is told. RFC 7871 §6: family, prefix lengths, address. */
+/** Returns the client-subnet address, zero-padded beyond its prefix. RFC 7871 §6: family, prefix lengths, address. */
 export function subnetAddress({ edns }: Question): string | undefined {
   const subnet = edns?.subnet
   if (subnet === undefined || subnet.length < 8) return undefined
@@ -162,12 +165,15 @@ export interface WireName {
   readonly wire: Buffer
 }
 
-/** Escapes a name of the catalog for `wireName()`. Its dots separate labels, as `web1.example.com` is looked up like that. */
+/**
+ * Escapes a catalog name for `wireName()`. Its dots still separate labels, because that is how `web1.example.com` is
+ * looked up.
+ */
 export function nameText(name: string): string {
   return name.replaceAll('\\', '\\\\')
 }
 
-/** A name from text; a dot inside a label is escaped with a backslash. Labels are cut at 63 bytes. */
+/** Parses a name in which a backslash escapes a dot inside a label. Labels are truncated to 63 bytes. */
 export function wireName(text: string): WireName {
   return wireNameOf(labelsOf(text))
 }
@@ -189,7 +195,7 @@ function labelsOf(name: string): string[] {
   return found.map((label) => label.replace(/\\(.)/g, '$1'))
 }
 
-/** Names stand apart from other bytes, because the writer may compress them. */
+/** Record data. Names are separate from raw bytes because the writer may compress them. */
 export type RecordData =
   | { readonly kind: 'bytes'; readonly bytes: Buffer }
   | { readonly kind: 'name'; readonly name: WireName }
@@ -203,7 +209,7 @@ export type RecordData =
   | { readonly kind: 'soa'; readonly mname: WireName; readonly rname: WireName; readonly numbers: readonly number[] }
 
 export interface DnsRecord {
-  /** Owner; undefined: the name that was asked. */
+  /** The owner name; undefined for the question name. */
   readonly name: WireName | undefined
   readonly type: number
   readonly ttlSeconds: number

@@ -1,14 +1,14 @@
 /**
- * Places for questions that wait for recursors, so that neither one client nor one domain can take them from the others.
+ * Limits the queries in flight to recursors, so that no single client or domain can starve the others.
  *
- * A domain whose servers are silent is asked for by many who did nothing wrong, and a client that asks for very many names
- * never asks for the same: so whoever holds the most, client or domain, gives up the oldest question.
+ * Many innocent clients may query one domain with unresponsive servers, and one client may query many different
+ * domains. At the limit, the client or domain with the most queries therefore loses its oldest.
  */
 import { FairPlaces, networkOf } from '#base'
 
-/** Questions that wait for recursors at one time. */
+/** Maximum queries in flight to recursors. */
 export const MAX_FORWARDED = 512
-/** The labels at the end of a name that say whose it is. */
+/** The number of trailing labels that identify a name's domain. */
 const DOMAIN_LABELS = 2
 
 interface QuestionUnderWay {
@@ -20,7 +20,7 @@ interface QuestionUnderWay {
 export interface Asker {
   readonly address: string
   readonly labels: readonly string[]
-  /** Aborted when the answer is not wanted any more. */
+  /** Aborted when the answer is no longer needed. */
   readonly signal?: AbortSignal
 }
 
@@ -32,7 +32,10 @@ export class QuestionPlaces {
     return this.#byClient.taken
   }
 
-  /** @param work - its signal is aborted when the place is lost, or the answer is not wanted any more */
+  /**
+   * Runs `work` in a slot. @param work - its signal is aborted when the slot is evicted or the answer is no longer
+   * needed
+   */
   async within<T>({ address, labels, signal }: Asker, work: (lost: AbortSignal) => Promise<T>): Promise<T> {
     const domain = labels.slice(-DOMAIN_LABELS).join('.').toLowerCase()
     const place = { client: networkOf(address), domain, lost: new AbortController() }

@@ -1,8 +1,8 @@
 /**
- * Forwards questions for names outside our domains to the configured servers, by the transport they came by. `recursor_strategy`
- * says which server is first; the next is asked when one refuses or fails, and also when one is slow.
+ * Forwards queries for names outside our domains to the configured recursors, over the transport that they arrived on.
+ * `recursor_strategy` determines the order. The next recursor is tried when one refuses, fails or is slow.
  *
- * The question travels as it came, under an ID of our own from a port of its own, so that an answer cannot be guessed.
+ * A query is forwarded unchanged except for a random ID and a fresh source port, so that responses cannot be spoofed.
  */
 import { connect } from 'node:net'
 import { type Clock, type HostPort, parseHostPort, type Random, shuffled } from '#base'
@@ -13,9 +13,9 @@ import { type Asker, QuestionPlaces } from './question-places.ts'
 import type { DnsSettings } from './settings.ts'
 
 const DNS_PORT = 53
-/** The part of its timeout for which a server may be silent before the next one is asked too. */
+/** Fraction of the timeout after which the query is hedged to the next recursor. */
 const PATIENCE = 1 / 4
-/** How long a server that was silent is asked after the others. */
+/** How long an unresponsive recursor stays at the end of the order. */
 const SLOW_MS = 10_000
 
 export type RecursorSettings = Pick<DnsSettings, 'recursors' | 'recursorTimeoutMs' | 'recursorStrategy'>
@@ -24,7 +24,7 @@ export class Recursor {
   readonly #clock: Clock
   readonly #random: Random
   readonly #places = new QuestionPlaces()
-  /** Servers that were silent, and when. */
+  /** Unresponsive recursors, with the time that each was found slow. */
   readonly #slow = new Map<string, number>()
 
   constructor(options: { readonly clock: Clock; readonly random: Random }) {
@@ -32,7 +32,7 @@ export class Recursor {
     this.#random = options.random
   }
 
-  /** The first good answer, with the ID of the question; undefined when there is none. */
+  /** Returns the first good response, with the query's ID, or undefined if there is none. */
   ask(message: Buffer, transport: Transport, asker: Asker, settings: RecursorSettings): Promise<Buffer | undefined> {
     const { recursors, recursorStrategy, recursorTimeoutMs } = settings
     const ordered = recursorStrategy === 'random' ? shuffled(recursors, this.#random) : recursors
@@ -52,7 +52,7 @@ export class Recursor {
     return false
   }
 
-  /** Asks one server after the other, each when the one before it has failed or let its `patienceMs` pass. */
+  /** Tries the recursors in order, starting the next when the previous one fails or takes longer than `patienceMs`. */
   #first(
     servers: readonly string[],
     patienceMs: number,
@@ -107,7 +107,7 @@ export class Recursor {
       message.copy(answer, 0, 0, 2)
       return answer
     } catch {
-      // It refuses, or this machine has no way there now.
+      // The recursor refused the connection or is unreachable from this host.
       return undefined
     } finally {
       timer.cancel()
@@ -115,7 +115,7 @@ export class Recursor {
   }
 }
 
-/** Whether an answer says something of the name, and not of the server that was asked. */
+/** Returns whether a response is about the name (NOERROR or NXDOMAIN) as opposed to a failure of the recursor. */
 function isGood(answer: Buffer): boolean {
   const rcode = (answer[3] ?? 0) & 0xf
   return rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN

@@ -1,11 +1,14 @@
 /**
- * An answer before it is cut to size: units that may be shuffled and dropped, and what goes with all of them.
+ * A DNS answer before truncation: units that can be shuffled and dropped, plus the records common to all of them.
  */
 import { ipToBytes } from '#base'
 import type { Validity } from '#endpoints'
 import { type DnsRecord, RCODE, type RecordData, TYPE, type WireName, wireName } from './message.ts'
 
-/** One answer with the records that go with it: dropped together. `extra` goes first when room is short. */
+/**
+ * An answer record with its additional records, which are dropped together. `extra` is dropped first when space is
+ * short.
+ */
 export interface Unit {
   readonly answer: DnsRecord
   readonly essential: readonly DnsRecord[]
@@ -19,9 +22,15 @@ export interface Resolution {
   readonly authority: readonly DnsRecord[]
   /** The additional records that belong to no unit. */
   readonly additional: readonly DnsRecord[]
-  /** Which answers are given when they are limited in number: any of them, or the first. `no`: they are not limited. */
+  /**
+   * Which answers to keep when their number is limited: a random selection (`any`) or the first ones. `no` disables the
+   * limit.
+   */
   readonly choice: 'any' | 'first' | 'no'
-  /** What it was made from; it may be used again until one of these fires. Undefined: not at all. */
+  /**
+   * The query results that this derives from. It is cacheable until one of them is invalidated, and uncacheable if
+   * undefined.
+   */
   readonly sources: readonly Validity[] | undefined
 }
 
@@ -54,7 +63,9 @@ export function addressRecord(name: WireName | undefined, address: string, ttlSe
   return record(name, bytes.length === 4 ? TYPE.A : TYPE.AAAA, ttlSeconds, { kind: 'bytes', bytes })
 }
 
-/** Whether a record of type `held`, an address or an alias, answers a question of `type`. An alias answers all types. */
+/**
+ * Returns whether an address or CNAME record of type `held` answers a question of `type`. A CNAME answers all types.
+ */
 export function wants(type: number, held: number): boolean {
   return held === type || held === TYPE.CNAME || type === TYPE.ANY || type === TYPE.TXT
 }

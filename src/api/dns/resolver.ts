@@ -1,8 +1,8 @@
 /**
- * Lookups → records, from the same operations that HTTP uses.
+ * Resolves DNS lookups to records, using the same operations as the HTTP API.
  *
- * Our own datacenter is answered from shared answers, at once; another one is asked through the endpoints, with a time
- * limit below that of common resolvers.
+ * Lookups in the local datacenter are served synchronously from the query cache. Lookups in other datacenters use RPC,
+ * with a timeout below that of common resolvers.
  */
 
 import { aclError } from '#acl'
@@ -48,15 +48,15 @@ import { addressRecord, alone, type Resolution, record, resolution, type Unit, w
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
 
-/** How long another datacenter may take; resolvers give up after 5 s. */
+/** Timeout for another datacenter. Resolvers give up after 5 s. */
 const REMOTE_TIMEOUT_MS = 4000
 /** Servers of the datacenter are registered under this name. */
 const SERVER_SERVICE = 'consul'
-/** The largest that a record can say (RFC 2782). */
+/** The maximum SRV weight (RFC 2782). */
 const MAX_WEIGHT = 65_535
 const RAW_META_PREFIX = 'rfc1035-'
 const UNKNOWN_TOKEN_REMEDY =
-  'set a valid acl.tokens.dns; without one DNS uses acl.tokens.default, and a query over gRPC uses the token of its caller'
+  'set a valid acl.tokens.dns; without it DNS uses acl.tokens.default, and a query over gRPC uses the token of its client'
 const MS_PER_S = 1000
 const NS_PER_S = 1e9
 
@@ -64,7 +64,7 @@ export interface ResolverOptions {
   readonly endpoints: Endpoints
   readonly clock: Clock
   readonly log: Logger
-  /** The node that queries mean by `_agent`. */
+  /** The node that `_agent` refers to in prepared queries. */
   readonly agentNode?: string
   /** `translate_wan_addrs`. */
   readonly translateWanAddresses?: boolean
@@ -76,7 +76,7 @@ const NO_SUCH_NAME: ReadonlySet<string> = new Set<ErrorCode<typeof netError | ty
   'REMOTE_NOT_FOUND',
 ])
 
-/** Errors that say that the asker may not know of a service: for it there is none. */
+/** ACL denials, which are reported to the client as if the service did not exist. */
 const HIDDEN: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof endpointError>>([
   'PERMISSION_DENIED',
   'REMOTE_REFUSED',
@@ -96,9 +96,9 @@ export class Resolver {
   }
 
   /**
-   * Records for a name of our zone. Errors become an rcode.
+   * Resolves a name in our zone. Errors are converted to an rcode.
    *
-   * @param asked - where the question came from, with whose rights, and what ends the search
+   * @param asked - the client's address, its token and the abort signal
    */
   resolve(
     question: Question,
@@ -130,7 +130,7 @@ export class Resolver {
     return this.#service(question, lookup, asked)
   }
 
-  /** Reads from this datacenter at once, or from another one within the time limit. */
+  /** Reads synchronously from this datacenter, or from another datacenter with a timeout. */
   #read<A, R>(
     operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>,
     what: A & QueryOptions & { readonly Datacenter: string },
@@ -200,7 +200,7 @@ export class Resolver {
       const sources = source && [source]
       const known = reply.NodeServices?.Node
       const found = known && isTranslated(this.#options, datacenter) ? nodeOverWan(known) : known
-      // A node may also be found by its ID; names in DNS are names.
+      // The operation also finds nodes by ID, but DNS matches only names.
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
       const address = addressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
@@ -254,8 +254,8 @@ export class Resolver {
   }
 
   /**
-   * Answers a prepared query. It is executed for each question, because its order is random and it may fail over to
-   * another datacenter.
+   * Answers a prepared query. The result is not cached, because its order is random and it may fail over to another
+   * datacenter.
    */
   #query(
     question: Question,
@@ -280,7 +280,10 @@ export class Resolver {
     })
   }
 
-  /** The virtual address of a service, whichever kind of address is asked for; as in Consul, a name without one is no error. */
+  /**
+   * Returns a service's virtual IP for both A and AAAA queries. As in Consul, a name without a virtual IP is not an
+   * error.
+   */
   async #virtual(
     type: number,
     { service, port, datacenter, domain }: Extract<Lookup, { kind: 'virtual' }>,
@@ -288,7 +291,8 @@ export class Resolver {
   ): Promise<Resolution> {
     if (type !== TYPE.AAAA && !wants(type, TYPE.A)) return resolution({ authority: [this.#soa(domain)] })
     const { endpoints } = this.#options
-    // The address that the service has here, wherever it runs: in this datacenter no other one means it.
+    // Use the virtual IP that this datacenter allocated, wherever the service runs, because only that address is valid
+    // here.
     const ServiceName = upstreamId(calledName(service, port), datacenter, endpoints.datacenter)
     const args = ServiceSpecificRequest.of({ ServiceName, Token: asked.token })
     const address = await this.#inTime(asked.signal, (signal) =>
@@ -311,7 +315,8 @@ export class Resolver {
     for (const { Node, Service, Checks } of instances) {
       if (Node === null || Service === null) continue
       const own = Service.Address
-      // A target must not be an alias (RFC 2782): where service or node have a host name for an address, that is the target.
+      // An SRV target must not be an alias (RFC 2782), so a service or node address that is a host name is used as the
+      // target itself.
       const isName = ipToBytes(own || Node.Address) === undefined
       const target = wireName(
         targetName(own || (isName ? Node.Address : ''), isName, Node.Node, `${datacenter}.${domain}`),
@@ -327,7 +332,7 @@ export class Resolver {
     return units
   }
 
-  /** SOA or NS of the zone, whatever name in it was asked. */
+  /** Answers SOA and NS queries for any name in the zone. */
   #zone(type: number, domain: string, asked: Asked): Resolution | Promise<Resolution> {
     const { datacenter } = this.#options.endpoints
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: SERVER_SERVICE, AllowStale: true })
@@ -347,12 +352,12 @@ export class Resolver {
   }
 }
 
-/** Tags are compared whatever their case: resolvers change it. */
+/** Compares tags case-insensitively, because resolvers randomize the case of names. */
 function hasTag({ Service }: CheckServiceNode, tag: string): boolean {
   return tag === '' || (Service?.Tags ?? []).some((each) => each.toLowerCase() === tag)
 }
 
-/** An instance whose address is the name that was asked for is at the address of its node. */
+/** Falls back to the node's address for an instance whose address is the queried name itself. */
 function notAtItself(instance: CheckServiceNode, labels: readonly string[]): CheckServiceNode {
   const { Service } = instance
   if (Service === null || Service.Address === '' || wireName(Service.Address).key !== labels.join('.').toLowerCase()) {

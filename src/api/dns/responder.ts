@@ -1,5 +1,5 @@
 /**
- * One DNS message in, one out: from the cache, from the resolver, or from other servers. No sockets here.
+ * Produces the response to a DNS message from the cache, the resolver or the recursors. It does no socket I/O.
  */
 import { type Clock, FairPlaces, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
 import type { Endpoints } from '#endpoints'
@@ -15,11 +15,11 @@ import { type Resolution, resolution } from './resolution.ts'
 import { Resolver } from './resolver.ts'
 import type { DnsSettings } from './settings.ts'
 
-/** Questions about our own names that may wait at one time. For one more, the client with the most loses its oldest: SERVFAIL. */
+/** Maximum pending queries for our own names. Above it, the client with the most loses its oldest with SERVFAIL. */
 export const MAX_PENDING = 1024
 const QR_BIT = 0x80
 const COUNTS_AT = 10
-/** What is found, after a wait, of an address that the recursors are to be asked for. */
+/** Sentinel result of an asynchronous reverse lookup that must be forwarded to the recursors. */
 const NOT_OURS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
 
 export interface ResponderOptions {
@@ -28,9 +28,9 @@ export interface ResponderOptions {
   readonly random: Random
   readonly log: Logger
   readonly metrics: Metrics
-  /** The token whose rights answers have, where there is access control and the asker has none. */
+  /** Returns the default ACL token, used if the client sends none. */
   readonly token?: () => string
-  /** The node that prepared queries mean by `_agent`. */
+  /** The node that `_agent` refers to in prepared queries. */
   readonly agentNode?: string
   /** `translate_wan_addrs`. */
   readonly translateWanAddresses?: boolean
@@ -39,7 +39,7 @@ export interface ResponderOptions {
 interface Received {
   readonly message: Buffer
   readonly transport: Transport
-  /** The key under which its answer is kept. */
+  /** The cache key, if the query is cacheable. */
   readonly key: string | undefined
   readonly asker: string
   readonly token: string
@@ -73,9 +73,11 @@ export class Responder {
   }
 
   /**
-   * @param asker - the address that the message came from
-   * @param own - the token that the asker has brought
-   * @returns undefined for what deserves no answer: messages that are too short or too long, and answers
+   * Responds to one DNS message.
+   *
+   * @param asker - the client's address
+   * @param own - the client's own ACL token, if any
+   * @returns undefined for messages that get no response: too short, too long, or responses themselves
    */
   respond(message: Buffer, transport: Transport, asker = '', own = ''): Buffer | Promise<Buffer> | undefined {
     const startedMs = this.#options.clock.nowMs()
@@ -91,13 +93,15 @@ export class Responder {
     return this.#answer(question, { message, transport, key, asker, token, startedMs })
   }
 
-  /** What answers a question by UDP again, until it is outdated; undefined where it was not answered from there just now. */
+  /**
+   * Returns the cache entry of a UDP query for publishing to worker threads, or undefined if the query is not cached.
+   */
   lend(message: Buffer): LendableEntry | undefined {
     const key = keyOf(message, 'udp')
     return key === undefined ? undefined : this.#cache.lend(key)
   }
 
-  /** Counts answers that others gave from what was lent. */
+  /** Counts the queries that worker threads served from their caches. */
   answeredElsewhere(times: number): void {
     this.#count(0, times)
   }
@@ -106,13 +110,13 @@ export class Responder {
     this.#count(this.#options.clock.nowMs() - startedMs)
   }
 
-  /** Notes how long one of our own names took: that is what dashboards of Consul show of DNS. */
+  /** Records the latency of a query for our own domain, which is the DNS metric on Consul dashboards. */
   #count(tookMs: number, times = 1): void {
     this.#times ??= this.#options.metrics.samplesOf('consul.dns.domain_query')
     this.#times?.add(tookMs, times)
   }
 
-  /** The question; where there is none to be read, the error to answer with, or undefined for no answer. */
+  /** Parses the query. If it is malformed, returns the error response, or undefined for no response. */
   #read(message: Buffer): Question | Buffer | undefined {
     try {
       return readQuestion(message)
@@ -159,7 +163,8 @@ export class Responder {
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, asked)
     if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
-      // Also after a failure: the addresses of others must not lose their names while the primary is gone.
+      // Forward after a failure too, so that reverse lookups of external addresses keep working while the primary is
+      // unreachable.
       if (found instanceof Promise) return found.then((late) => (late.rcode === RCODE.NOERROR ? late : NOT_OURS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
     }
@@ -185,12 +190,16 @@ export class Responder {
   }
 }
 
-/** All but the ID; undefined for messages with EDNS options, which differ from query to query. */
+/**
+ * Returns the cache key: the message without its ID. Undefined for messages with EDNS options, which differ between
+ * queries.
+ */
 function keyOf(message: Buffer, transport: Transport): string | undefined {
   if (message.length < HEADER_BYTES || message.length > MAX_KEY_BYTES) return undefined
   const hasRecords = message.readUInt16BE(COUNTS_AT) !== 0
   // A bare OPT record ends in a length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined
-  // Both are named, or a packet that begins with the letters of the other would get its long answer.
+  // Prefix both transports, or a packet that starts with the other transport's name would get that transport's long
+  // answer.
   return transport + message.toString('latin1', 2)
 }

@@ -1,7 +1,7 @@
 /**
- * Addresses → names, for PTR questions: nodes first, then services that have an address of their own.
+ * Reverse DNS (PTR) lookups: maps an address to a node, or else to a service with its own address.
  *
- * The tables by address are made once per answer that they come from, and go with it.
+ * The address tables are memoized per query result and are garbage-collected with it.
  */
 import type { IndexedNodeDump } from '#codec'
 import { nameText } from './message.ts'
@@ -16,7 +16,7 @@ export class ReverseNames {
     this.#datacenter = datacenter
   }
 
-  /** The name without the domain. */
+  /** Returns the name without the domain. */
   nameOf(address: string, { Dump }: IndexedNodeDump): string | undefined {
     if (Dump === null) return undefined
     let table = this.#tables.get(Dump)

@@ -1,5 +1,5 @@
 /**
- * DNS over UDP and TCP on one port. Sockets end here; answers come from the responder.
+ * The DNS server: UDP and TCP listeners on one port. It handles the sockets and delegates to the responder.
  */
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
@@ -10,18 +10,18 @@ import { Responder, type ResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
 import { answerByTcp } from './tcp-connection.ts'
 
-/** TCP connections at one time. For one more, the client that has the most loses its oldest. */
+/** Maximum concurrent TCP connections. Above it, the client with the most loses its oldest. */
 export const MAX_TCP_CONNECTIONS = 1024
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 
-/** Settings that are not given have their defaults. */
+/** Options of the DNS server. Omitted settings take their defaults. */
 export interface DnsServerOptions extends ResponderOptions {
   readonly settings?: Partial<DnsSettings>
-  /** Whether other threads are to listen at its UDP ports, too. */
+  /** Whether worker threads also listen on the UDP ports. */
   readonly isShared?: boolean
 }
 
-/** Serves DNS over UDP and TCP on the ports that it is told to open. */
+/** Serves DNS over UDP and TCP. */
 export class DnsServer {
   readonly #options: DnsServerOptions
   readonly #responder: Responder
@@ -39,17 +39,17 @@ export class DnsServer {
     this.#responder.configure({ ...DEFAULT_DNS_SETTINGS, ...settings })
   }
 
-  /** Answers a message that came another way than by the port; undefined for what deserves no answer. */
+  /** Responds to a message that did not arrive on the DNS port. Returns undefined if it gets no response. */
   respond(...received: Parameters<Responder['respond']>): ReturnType<Responder['respond']> {
     return this.#responder.respond(...received)
   }
 
-  /** Datagrams that were answered from memory. */
+  /** The number of datagrams answered synchronously from memory. */
   get answeredAtOnce(): number {
     return this.#answeredAtOnce
   }
 
-  /** What answers such a message by UDP again: see Responder.lend(). */
+  /** See Responder.lend(). */
   lend(message: Buffer): ReturnType<Responder['lend']> {
     return this.#responder.lend(message)
   }
@@ -63,7 +63,7 @@ export class DnsServer {
     this.#udp.get(to.host)?.send(response, to.port, to.address, ignore)
   }
 
-  /** The addresses at which other threads may listen by UDP. */
+  /** The UDP addresses that worker threads may also listen on. */
   get sharedPorts(): readonly Pick<Listener, 'host' | 'port'>[] {
     return this.#options.isShared ? [...this.#listeners].map(({ host, port }) => ({ host, port })) : []
   }
@@ -71,7 +71,7 @@ export class DnsServer {
   /** Opens UDP and TCP on one port. @throws LISTEN_IN_USE, LISTEN_FAILED */
   async listen(address: { readonly host: string; readonly port: number }): Promise<Listener> {
     const tcp = await this.#listenTcp(address)
-    // Where there is no IPv6, "::" is another address by now.
+    // Without IPv6, "::" has fallen back to a different address.
     const { host, port } = listeningAddress(tcp) ?? address
     let udp: UdpSocket
     try {
@@ -101,7 +101,8 @@ export class DnsServer {
   }
 
   async #listenUdp(host: string, port: number): Promise<UdpSocket> {
-    // Another process that has the port was found out by TCP, which does not share. Not every system lets sockets share one.
+    // The TCP listener is exclusive, so it has already detected any other process on this port. Not every system
+    // supports SO_REUSEPORT.
     if (!this.#options.isShared) return this.#bind(host, port, false)
     return this.#bind(host, port, true).catch(() => this.#bind(host, port, false))
   }
@@ -127,7 +128,7 @@ export class DnsServer {
   }
 
   #onDatagram(socket: UdpSocket, message: Buffer, from: RemoteInfo): void {
-    // Who names no port wants no answer (RFC 768), and the runtime throws where one is sent.
+    // Source port 0 means that no reply is expected (RFC 768), and Node.js throws when sending to it.
     if (from.port === 0) return
     const answer = this.#responder.respond(message, 'udp', from.address)
     if (answer === undefined) return
@@ -136,7 +137,7 @@ export class DnsServer {
       socket.send(answer, 0, answer.length, from.port, from.address, ignore)
       return
     }
-    // The port may be closed by the time that an answer comes, and then there is no way to send it.
+    // The socket may be closed by the time the answer is ready, in which case the answer is dropped.
     answer.then((made) => socket.send(made, from.port, from.address, ignore)).catch(ignore)
   }
 

@@ -1,23 +1,23 @@
 /**
- * How DNS answers: the options of `dns_config`, with their defaults.
+ * DNS settings: the `dns_config` options and their defaults.
  */
 
-/** How DNS answers, as `domain`, `recursors` and `dns_config` say. */
+/** The settings from `domain`, `recursors` and `dns_config`. */
 export interface DnsSettings {
-  /** `domain`, without dots at the ends. */
+  /** `domain`, without leading or trailing dots. */
   readonly domain: string
-  /** `alt_domain`; empty: none. */
+  /** `alt_domain`; empty for none. */
   readonly altDomain: string
   readonly nodeTtlSeconds: number
   /** The TTLs by service name; "web*" matches a prefix, "*" everything. */
   readonly serviceTtlSeconds: Readonly<Record<string, number>>
-  /** Instances with a warning are left out. */
+  /** Whether to exclude instances with a warning check. */
   readonly onlyPassing: boolean
-  /** Most answers over UDP without EDNS. */
+  /** Maximum answers over UDP without EDNS. */
   readonly udpAnswerLimit: number
-  /** Most A and AAAA answers over any transport; 0: no limit. */
+  /** Maximum A and AAAA answers over any transport; 0 for no limit. */
   readonly aRecordLimit: number
-  /** Sets TC where an answer was cut. */
+  /** Whether to set the TC flag on truncated responses. */
   readonly enableTruncate: boolean
   readonly enableAdditionalNodeMetaTxt: boolean
   readonly disableCompression: boolean
@@ -27,10 +27,10 @@ export interface DnsSettings {
     readonly expireSeconds: number
     readonly minTtlSeconds: number
   }
-  /** "host:port" of servers asked for names outside our domains; empty: those are refused. */
+  /** "host:port" of the upstream servers for names outside our domains. If empty, such queries are refused. */
   readonly recursors: readonly string[]
   readonly recursorTimeoutMs: number
-  /** Recursors are asked in the order in which they are named, or each time in another. */
+  /** Whether recursors are tried in the configured order or in random order. */
   readonly recursorStrategy: 'sequential' | 'random'
 }
 
@@ -51,7 +51,7 @@ export const DEFAULT_DNS_SETTINGS: DnsSettings = {
   recursorStrategy: 'sequential',
 }
 
-/** The TTL of a service: by its name, else by the longest prefix, else "*". */
+/** Returns a service's TTL by exact name, then by longest prefix, then by "*". */
 export function serviceTtl(settings: DnsSettings, service: string): number {
   const table = settings.serviceTtlSeconds
   const exact = Object.hasOwn(table, service) ? table[service] : undefined

@@ -1,9 +1,9 @@
 /**
- * One connection of DNS over TCP: questions with a length in front, answered as they are done.
+ * Serves one DNS-over-TCP connection: length-prefixed queries, answered in order of completion.
  *
- * A client that does not read its answers is not read either, so what waits for it is bounded; after a time without a byte
- * either way the connection is closed. Who sends thousands of questions at once has them answered a few per turn of the event
- * loop, between those of others.
+ * Backpressure stops reading from a client that does not read its responses, which bounds the buffered data. Idle
+ * connections are closed. A client that pipelines thousands of queries gets only a few answered per event-loop tick, so
+ * that other clients are not starved.
  *
  * Source: RFC 1035 §4.2.2; RFC 7766 §6.2.3 (idle connections), §7 (answers out of order).
  */
@@ -11,10 +11,10 @@ import type { Socket } from 'node:net'
 import { MAX_QUERY_BYTES } from './message.ts'
 import type { Responder } from './responder.ts'
 
-/** Questions that wait for an answer on one connection; above it the connection is closed. */
+/** Maximum pending queries per connection. Above it the connection is closed. */
 const MAX_PIPELINED = 128
 export const TCP_IDLE_MS = 30_000
-/** Questions of one connection that are answered before others have their turn. */
+/** Queries answered per connection before yielding to the event loop. */
 const QUESTIONS_PER_TURN = 16
 const LENGTH_BYTES = 2
 
@@ -33,7 +33,7 @@ export function answerByTcp(socket: Socket, responder: Pick<Responder, 'respond'
     waiting--
     if (!socket.destroyed) send(answer)
   }
-  /** Takes the next question. @returns false when there is none, or the client has to read first */
+  /** Processes the next query. @returns false if there is none, or the client must read its responses first */
   const next = (): boolean => {
     if (socket.destroyed || socket.writableNeedDrain || received.length < LENGTH_BYTES) return false
     const end = LENGTH_BYTES + received.readUInt16BE(0)

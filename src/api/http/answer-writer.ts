@@ -1,5 +1,5 @@
 /**
- * Writes answers to the wire, with the headers that each of this server's has.
+ * Writes HTTP responses to the socket, adding the server-wide headers.
  */
 import { type ServerResponse, STATUS_CODES, validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
@@ -7,30 +7,33 @@ import { type Clock, type Logger, messageOf } from '#base'
 import { type Answer, DEFAULT_POLICY_HEADER, type HeaderList, type Wire } from './answer.ts'
 import { MAX_ONE_PIECE_BYTES, RawAnswers } from './raw-answer.ts'
 
-/** The header of every answer of a secondary that does not reach its primary: what it serves may be behind. */
+/**
+ * Header that a secondary adds to every response while its primary is unreachable, to signal that the data may be
+ * stale.
+ */
 export const DEGRADED_HEADER = 'X-Hanse-Degraded'
 
-/** Headers that node:http writes itself, in another way where the configuration has them. */
+/** Headers that node:http writes itself, and writes differently if the configuration also sets them. */
 const OF_CONNECTION: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive'])
 
 export interface AnswerWriterOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly extraHeaders: HeaderList
-  /** The default policy of access control; undefined without it. */
+  /** The default ACL policy; undefined if ACLs are disabled. */
   readonly defaultPolicy: string | undefined
-  /** What this server lacks now, in words. */
+  /** Returns a description of the server's degraded state, if any. */
   readonly degraded: (() => string | undefined) | undefined
-  /** Whether the server ends. */
+  /** Returns whether the server is shutting down. */
   readonly ending: () => boolean
-  /** Called with a response that its reader has not taken whole yet. */
+  /** Called with a response that the client has not fully read yet. */
   readonly onPending: (response: ServerResponse) => void
 }
 
 export class AnswerWriter {
   readonly #options: AnswerWriterOptions
   readonly #raw: RawAnswers
-  /** Whether answers can be written without node:http. */
+  /** Whether responses can bypass node:http. */
   readonly canWriteDirect: boolean
 
   constructor(options: AnswerWriterOptions) {
@@ -41,15 +44,15 @@ export class AnswerWriter {
     )
   }
 
-  /** Whether answers say nothing now but what was asked. */
+  /** Whether responses currently need no extra headers for shutdown or a degraded state. */
   get isPlain(): boolean {
     return this.canWriteDirect && !this.#options.ending() && this.#options.degraded?.() === undefined
   }
 
   /**
-   * Writes an answer without node:http, with the same bytes, to a connection that will be kept.
+   * Fast path: writes a response to a keep-alive connection, with the same bytes that node:http would write.
    *
-   * @returns false where this moment's answer says more
+   * @returns false if responses currently need extra headers
    */
   writeAgain(answer: Answer, socket: Socket): boolean {
     if (!this.isPlain) return false
@@ -58,9 +61,9 @@ export class AnswerWriter {
   }
 
   /**
-   * Writes an answer to a request that node:http has not read, with the bytes that it would write.
+   * Writes the response to a request that bypassed node:http, with the same bytes that node:http would write.
    *
-   * @returns whether the connection is kept
+   * @returns whether the connection stays open
    */
   writeDirect(answer: Answer, socket: Socket): boolean {
     const degraded = this.#options.degraded?.()
@@ -70,7 +73,7 @@ export class AnswerWriter {
       const whole = degraded === undefined ? head : head + headerLines([DEGRADED_HEADER, degraded])
       this.#raw.write(socket, whole, answer.body, isKept)
     } catch (thrown) {
-      this.#options.log.error('an answer could not be written', { error: messageOf(thrown) })
+      this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
       socket.destroy()
       return false
     }
@@ -78,7 +81,7 @@ export class AnswerWriter {
     return isKept
   }
 
-  /** The head of an answer but for the headers that node:http adds. */
+  /** Returns a response's status line and headers, except those that node:http adds. */
   headOf(answer: Answer): string {
     const wire = this.#wireOf(answer)
     wire.head ??= headText(answer.status, wire.headers)
@@ -88,17 +91,17 @@ export class AnswerWriter {
   write(answer: Answer, response: ServerResponse): void {
     const { headers } = this.#wireOf(answer)
     const degraded = this.#options.degraded?.()
-    // Whoever keeps the connection is to ask the next question elsewhere.
+    // Close keep-alive connections, so that clients send their next request to another server.
     if (this.#options.ending()) response.shouldKeepAlive = false
     try {
       response.writeHead(answer.status, degraded === undefined ? headers : [...headers, DEGRADED_HEADER, degraded])
     } catch (thrown) {
-      // node:http refuses a header: this connection is of no use any more, the server goes on.
-      this.#options.log.error('an answer could not be written', { error: messageOf(thrown) })
+      // node:http rejected a header. The connection is unusable, but the server keeps running.
+      this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
       response.destroy()
       return
     }
-    // As text it goes out with the headers in one piece; a large body is not copied for that.
+    // A string body is sent in one write with the headers. Large bodies are not worth the copy.
     if (answer.body.length <= MAX_ONE_PIECE_BYTES) response.end(answer.body.toString('latin1'), 'latin1')
     else response.end(answer.body)
     if (response.writableLength > 0) this.#options.onPending(response)
@@ -123,7 +126,7 @@ function headText(status: number, headers: HeaderList): string {
   return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'unknown'}\r\n${headerLines(headers)}`
 }
 
-/** @throws for what cannot stand in a header, as node:http does */
+/** @throws for an invalid header name or value, as node:http does */
 function headerLines(headers: HeaderList): string {
   let text = ''
   for (let at = 0; at < headers.length; at += 2) {

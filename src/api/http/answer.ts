@@ -1,10 +1,10 @@
 /**
- * An HTTP answer as a value: status, flat header list, bytes. Whatever makes one, the server writes it the same way.
+ * An HTTP response as a plain value: status, flat header list and body. The server writes all of them the same way.
  */
 import { HanseError, messageOf } from '#base'
 import { jsonBytes } from './json-bytes.ts'
 
-/** Names and values in turn, as node:http takes them without further work. */
+/** Alternating names and values, which node:http accepts without conversion. */
 export type HeaderList = readonly string[]
 
 export interface Answer {
@@ -14,12 +14,12 @@ export interface Answer {
   wire?: Wire
 }
 
-/** An answer as a server writes it, made at the first write and kept. */
+/** A response's serialized headers, memoized on the first write. */
 export interface Wire {
   readonly by: object
-  /** The header list, length included. */
+  /** The full header list, including Content-Length. */
   readonly headers: string[]
-  /** The same as text after the status line, where the server has written it without node:http. */
+  /** The status line and headers as text, set once the response has been written without node:http. */
   head: string | undefined
 }
 
@@ -27,9 +27,9 @@ export const NO_BODY = Buffer.alloc(0)
 const JSON_TYPE: HeaderList = ['Content-Type', 'application/json']
 export const TEXT_TYPE: HeaderList = ['Content-Type', 'text/plain; charset=utf-8']
 
-/** Where there is access control, the server puts its default policy in the place of the value. */
+/** If ACLs are enabled, the server replaces this header's value with its default policy. */
 export const DEFAULT_POLICY_HEADER = 'X-Consul-Default-Acl-Policy'
-/** What every answer of a known endpoint carries. */
+/** Headers on every response from a known endpoint. */
 export const API_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_POLICY_HEADER, 'allow']
 
 const NO_HEADERS: HeaderList = []
@@ -42,10 +42,10 @@ function madeOf(value: unknown, pretty: boolean, headers: HeaderList): Answer {
   return { status: 200, headers: [...API_HEADERS, ...JSON_TYPE, ...headers], body: jsonBytes(value, pretty) }
 }
 
-/** What most writes answer: one object, whose head is made once. */
+/** The response of most writes. It is a singleton, so that its head is serialized once. */
 const TRUE = madeOf(true, false, NO_HEADERS)
 
-/** 200 without a body, as writes to the agent answer. */
+/** 200 without a body, the response to agent writes. */
 export const EMPTY_ANSWER: Answer = { status: 200, headers: [...API_HEADERS, ...JSON_TYPE], body: NO_BODY }
 
 export function textAnswer(status: number, text: string, headers: HeaderList = []): Answer {

@@ -1,5 +1,5 @@
 /**
- * A request as its handler sees it: what was asked, with the rest of its path, its parameters and its token.
+ * A parsed HTTP request as handlers see it: the path after the route, the query parameters and the token.
  */
 import { apiError } from '../errors.ts'
 import type { Exchange } from './exchange.ts'
@@ -11,7 +11,7 @@ const ENTERPRISE = [
   { parameter: 'partition', header: 'X-Consul-Partition', feature: 'Partitions' },
 ].map((each) => ({ ...each, asRead: each.header.toLowerCase() }))
 
-/** @throws HanseError ENTERPRISE_PARAMETER */
+/** Rejects namespace and partition parameters. @throws HanseError ENTERPRISE_PARAMETER */
 export function refuseEnterprise(route: Route, query: URLSearchParams, exchange: Exchange): void {
   if (route.refuses === 'nothing') return
   for (const { parameter, header, asRead, feature } of ENTERPRISE) {
@@ -35,7 +35,7 @@ export class Asked implements ApiRequest {
   readonly #exchange: Exchange
   readonly #allowLargeBody: (token: string) => Promise<void>
 
-  /** @param allowLargeBody - throws where the caller has no use for one */
+  /** @param allowLargeBody - throws if the token has no permission that needs a large body */
   constructor(
     exchange: Exchange,
     about: Pick<ApiRequest, 'rest' | 'query' | 'pretty' | 'token' | 'bringsToken'>,

@@ -1,6 +1,6 @@
 /**
- * Connections of the HTTP API: how long one may say nothing, how many one client may hold, and how long it may leave
- * unread what it asked for.
+ * Connection limits of the HTTP API: idle timeouts, connections per client, and timeouts for clients that do not read
+ * their responses.
  */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -14,13 +14,19 @@ import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
 
 export interface HttpLimits {
-  /** Connections at one time, over all clients, that have not asked anything yet; the oldest of the greediest give way. */
+  /**
+   * Maximum connections, across all clients, that have not sent a request yet. Above it, the client with the most loses
+   * its oldest.
+   */
   readonly pendingConnections: number
-  /** The time from the connection, TLS included, to the end of the first request's headers, and for those of each later one. */
+  /**
+   * Timeout for receiving a request's headers. For the first request it starts at accept and includes the TLS
+   * handshake.
+   */
   readonly headersTimeoutMs: number
-  /** Requests that one connection may send before the one before them is answered. */
+  /** Maximum pipelined requests per connection. */
   readonly pipelined: number
-  /** A client that takes nothing of its answer for that long, up to twice that, is gone. */
+  /** A client that reads none of its response for this long (at most twice this long) is disconnected. */
   readonly unreadTimeoutMs: number
 }
 
@@ -42,7 +48,7 @@ export interface ConnectionsOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
-  /** `limits.http_max_conns_per_client`; 0: no limit. */
+  /** `limits.http_max_conns_per_client`; 0 for no limit. */
   readonly perClient: number
   readonly limits: HttpLimits
 }
@@ -51,7 +57,7 @@ export class Connections {
   readonly #options: ConnectionsOptions
   readonly #log: LimitedLog
   readonly #pending: PendingConnections
-  /** Connections that have asked, by the network of their client. */
+  /** The number of connections that have sent a request, by client network. */
   readonly #open = new Map<string, number>()
   readonly #pipelined = new WeakMap<Socket, number>()
 
@@ -67,20 +73,20 @@ export class Connections {
     })
   }
 
-  /** Takes a connection that was just accepted, without TLS yet. Who may open a socket file is for its mode to say. */
+  /** Tracks a newly accepted connection, before TLS. Unix sockets are exempt, since their file mode controls access. */
   arrived(socket: Socket): void {
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
   }
 
-  /** Counts a request. @returns the answer to a client that has too many connections */
+  /** Counts a request. @returns the error response if the client has too many connections */
   asked(socket: Socket): Answer | undefined {
-    // A connection is counted at its first request; for all later ones this check is all.
+    // A connection is counted on its first request. Later requests cost only this check.
     if (this.#pending.count === 0 || !this.#pending.known(socket)) return undefined
     const client = networkOf(socket.remoteAddress ?? '')
     const open = this.#open.get(client) ?? 0
     const { perClient } = this.#options
     if (perClient > 0 && open >= perClient) {
-      this.#refused(socket, 'too many connections of this client')
+      this.#refused(socket, 'too many connections from this client')
       return REFUSAL
     }
     this.#open.set(client, open + 1)
@@ -93,13 +99,13 @@ export class Connections {
   }
 
   /**
-   * Holds a request back until the one before it on the same connection is answered: each connection has one question at a time,
-   * which ends with it.
+   * Defers a pipelined request until the previous response is sent, so each connection has one request in progress,
+   * which is cancelled when the connection closes.
    */
   inTurn(socket: Socket, response: ServerResponse, answer: () => void): void {
     const waiting = (this.#pipelined.get(socket) ?? 0) + 1
     if (waiting > this.#options.limits.pipelined) {
-      if (!socket.destroyed) this.#refused(socket, 'too many requests before an answer')
+      if (!socket.destroyed) this.#refused(socket, 'too many pipelined requests')
       socket.destroy()
       return
     }
@@ -110,33 +116,33 @@ export class Connections {
     })
   }
 
-  /** Closes the connection when its client takes nothing of what is written to `response`. */
+  /** Closes the connection if the client stops reading `response`. */
   expectReader(response: ServerResponse): void {
     const { socket } = response
     if (socket === null) return
     response.setTimeout(this.#options.limits.unreadTimeoutMs, () => {
-      // A stream that has nothing to say is idle too.
+      // A stream with nothing to send is also idle, and must stay open.
       if (response.writableLength === 0) return
-      this.#refused(socket, 'an answer is not read')
+      this.#refused(socket, 'client is not reading the response')
       socket.destroy()
     })
-    // Before the runtime sets the time for which the connection is kept.
+    // This must run before Node.js sets the keep-alive timeout.
     response.prependOnceListener('finish', () => socket.setTimeout(0))
   }
 
-  /** The same for an answer that was written without a response. */
+  /** Like `expectReader()`, for a response that bypassed node:http. */
   expectTaken(socket: Socket): void {
-    // What is less than that the runtime tells no end of, and each connection may hold so much.
+    // Below the high-water mark Node.js emits no 'drain', and every connection may buffer that much.
     if (!socket.writableNeedDrain) return
     const { unreadTimeoutMs } = this.#options.limits
     const onTimeout = () => {
-      this.#refused(socket, 'an answer is not read')
+      this.#refused(socket, 'client is not reading the response')
       socket.destroy()
     }
     socket.setTimeout(unreadTimeoutMs, onTimeout)
     socket.once('drain', () => {
       socket.off('timeout', onTimeout)
-      // A request that has come since has a time of its own.
+      // A request that arrived in the meantime has set its own timeout.
       if (socket.timeout === unreadTimeoutMs) socket.setTimeout(KEEP_ALIVE_TIMEOUT_MS)
     })
   }

@@ -1,5 +1,5 @@
 /**
- * A request that came whole (whole-request.ts), answered without node:http.
+ * Fast-path exchange: serves a request that arrived in one piece (whole-request.ts) without node:http.
  */
 import type { Socket } from 'node:net'
 import type { Clock, HanseError } from '#base'
@@ -12,7 +12,7 @@ import type { WholeRequest } from './whole-request.ts'
 
 export interface DirectOptions {
   readonly clock: Clock
-  /** @returns whether the connection is kept */
+  /** Writes a response. @returns whether the connection stays open */
   readonly write: (answer: Answer, socket: Socket) => boolean
 }
 
@@ -20,10 +20,10 @@ export class DirectExchange extends Exchange {
   readonly #request: WholeRequest
   readonly #socket: Socket
   readonly #options: DirectOptions
-  /** `last`: answered, and the connection ends with it. */
+  /** `last` means that the response was sent and the connection is closing. */
   #state: 'due' | 'answered' | 'last' | 'left' = 'due'
   #onGone: (() => void)[] = []
-  /** How it is answered, where the next request with the same bytes can be answered so, too. */
+  /** The request cache entry, if an identical request can be served the same way. */
   known: KnownRequest | undefined
   onAnswered: (() => void) | undefined
 
@@ -58,7 +58,7 @@ export class DirectExchange extends Exchange {
     return this.#request.headers.get(name)
   }
 
-  /** Small enough to be taken from everybody. */
+  /** The body is always small enough to accept from any client. */
   async body(limitBytes: number, tooLarge: (size: number) => HanseError): Promise<Buffer> {
     const { body } = this.#request
     if (body.length > limitBytes) throw tooLarge(body.length)
@@ -82,7 +82,7 @@ export class DirectExchange extends Exchange {
     this.known = known
   }
 
-  /** The connection has closed. */
+  /** Signals that the connection has closed. */
   leave(): void {
     if (this.#state !== 'due') return
     this.#state = 'left'
@@ -91,10 +91,10 @@ export class DirectExchange extends Exchange {
 
   protected write(answer: Answer): void {
     if (this.#state !== 'due') return
-    // Who has ended the connection gets no answer, by node:http neither.
+    // A client that has closed the connection gets no response, as with node:http.
     this.#state = this.#socket.writable && this.#options.write(answer, this.#socket) ? 'answered' : 'last'
     if (this.#state === 'answered') this.onAnswered?.()
-    // It ends once all is taken that was written before, for which it has as long as an idle one.
+    // The connection closes once the client has read all pending output, or after the keep-alive timeout.
     else this.#socket.setTimeout(KEEP_ALIVE_TIMEOUT_MS)
   }
 }

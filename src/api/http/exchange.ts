@@ -1,6 +1,5 @@
 /**
- * A request and the way back of its answer, whoever reads the one and writes the other: node:http (incoming.ts), or the short
- * way (direct.ts).
+ * One HTTP request and its response, abstracted over node:http (incoming.ts) and the fast path (direct.ts).
  */
 import type { Clock, HanseError } from '#base'
 import type { Answer } from './answer.ts'
@@ -10,7 +9,8 @@ import type { RequestTimes } from './request-times.ts'
 
 export abstract class Exchange implements ReadCaller {
   /**
-   * Counts how long the request took; undefined while no route has taken it, so that paths of clients make no series.
+   * The latency series for the request. Undefined until a route matches, so that arbitrary client paths cannot create
+   * series.
    */
   times: RequestTimes | undefined
   readonly #clock: Clock
@@ -23,17 +23,17 @@ export abstract class Exchange implements ReadCaller {
   }
 
   abstract readonly method: string
-  /** The path with its parameters, as it was sent. */
+  /** The request target: path and query string, as sent. */
   abstract readonly target: string
   abstract readonly remoteAddress: string
 
-  /** @param name - in small letters */
+  /** @param name - in lower case */
   abstract header(name: string): string | undefined
 
   /**
    * Reads the body.
    *
-   * @param allowLarge - asked before more than MAX_UNASKED_BODY_BYTES are taken; the body is refused with what it throws
+   * @param allowLarge - called before more than MAX_UNASKED_BODY_BYTES are read; its error rejects the body
    */
   abstract body(
     limitBytes: number,
@@ -41,20 +41,20 @@ export abstract class Exchange implements ReadCaller {
     allowLarge: () => Promise<void>,
   ): Promise<Buffer>
 
-  /** The body as it comes. Whoever stops reading leaves the rest to be dropped, so that the answer still goes out. */
+  /** Streams the body. If the consumer stops early, the rest is discarded so that the response can still be sent. */
   abstract stream(): AsyncIterable<Uint8Array>
 
   abstract onGone(callback: () => void): void
 
   abstract stayFor(work: Promise<unknown>): void
 
-  /** Writes the answer, unless there is one already or nobody to read it. */
+  /** Writes the response, unless it was already sent or the client is gone. */
   protected abstract write(answer: Answer): void
 
-  /** Tells how the answer is made, so that the next request with the same bytes needs not be read. */
+  /** Records how the response was produced, so that an identical request can skip parsing. */
   abstract answeredBy(known: KnownRequest): void
 
-  /** Whether the caller takes answers that are zipped. */
+  /** Whether the client accepts gzip. */
   get gzip(): boolean {
     return /\bgzip\b/.test(this.header('accept-encoding') ?? '')
   }

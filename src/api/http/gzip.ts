@@ -1,18 +1,18 @@
 /**
- * Bodies in gzip, long ones in steps.
+ * Gzip compression of response bodies, done incrementally for large bodies.
  *
- * Source: RFC 1952, and RFC 1951 for blocks that follow each other.
+ * Source: RFC 1952, and RFC 1951 for concatenated blocks.
  */
 import { constants, crc32, deflateRawSync, gzipSync } from 'node:zlib'
 import type { HeaderList } from './answer.ts'
 import type { Steps } from './long-work.ts'
 
-/** Bodies below it are not worth compressing; what Consul's handler uses. */
+/** Smaller bodies are not worth compressing. Consul's handler uses the same threshold. */
 export const GZIP_MIN_BYTES = 1400
-/** What one step compresses, by itself: deflate looks back for an eighth of that, so little is lost. */
+/** Bytes compressed independently per step. Deflate's window is an eighth of this, so little compression is lost. */
 export const GZIP_STEP_BYTES = 262_144
 const LEVEL = 4
-/** Deflate, without a name or a time, made on Unix. */
+/** The gzip header: deflate, no file name or timestamp, OS Unix. */
 const HEADER = Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3])
 
 export function gzipBytes(body: Buffer): Buffer {
@@ -26,7 +26,7 @@ export function* gzipInSteps(body: Buffer): Steps<Buffer> {
   for (let at = 0; at < body.length; at += GZIP_STEP_BYTES) {
     const part = body.subarray(at, at + GZIP_STEP_BYTES)
     const left = Math.ceil((body.length - at - part.length) / GZIP_STEP_BYTES)
-    // A flush ends at a whole byte, and does not mark its block as the last.
+    // A sync flush ends on a byte boundary and does not mark its block as final.
     parts.push(
       deflateRawSync(part, { level: LEVEL, finishFlush: left > 0 ? constants.Z_SYNC_FLUSH : constants.Z_FINISH }),
     )

@@ -1,23 +1,23 @@
 /**
- * Text from outside as a header value: names may have any letters, headers may not.
+ * Sanitizes external text for use in HTTP header values, which allow fewer characters than names do.
  */
 import { validateHeaderName } from 'node:http'
 import type { HeaderList } from './answer.ts'
 
-/** Control characters, and letters beyond Latin-1. */
+/** Control characters and characters outside Latin-1. */
 const NOT_IN_HEADERS = /[^\t\x20-\x7e\x80-\xff]/gu
 
-/** The same text with "?" for what cannot stand in a header. */
+/** Replaces characters that are invalid in a header with "?". */
 export function headerText(text: string): string {
   return text.replace(NOT_IN_HEADERS, '?')
 }
 
-/** Headers that say where an answer ends, which is not for a configuration to say. */
+/** Message framing headers, which the configuration may not set. */
 const OF_END: ReadonlySet<string> = new Set(['content-length', 'transfer-encoding', 'trailer'])
 
 /**
- * The headers of a configuration as they can be written: letters as UTF-8, ends of lines as spaces, and none whose name cannot
- * be one. With any other the runtime would write no answer at all.
+ * Sanitizes the configured response headers: encodes values as UTF-8, replaces line breaks with spaces and drops
+ * invalid names. Node.js would otherwise write no response at all.
  */
 export function configuredHeaders(headers: Readonly<Record<string, string>>): HeaderList {
   return Object.entries(headers).flatMap(([name, value]) => {

@@ -1,12 +1,12 @@
 /**
- * A client may end its half of a connection with its question, as `nc` does. node:http ends the other half as soon as it hears of
- * that, so it hears of it only once an answer that is being written has gone out.
+ * Support for clients that half-close the connection after sending their request, as `nc` does. node:http closes its
+ * side as soon as it sees the FIN, so the 'end' event is deferred until the pending response has been written.
  */
 import type { Socket } from 'node:net'
 
 const ends = new WeakMap<Socket, HeldEnd>()
 
-/** Keeps the end of the client from node:http until `work` is over, and what is made of it at once is written. */
+/** Defers the client's half-close until `work` has settled and its immediate response is written. */
 export function holdEnd(socket: Socket, work: Promise<unknown>): void {
   const end = endOf(socket)
   const release = () => void setImmediate(() => end.release())
@@ -22,7 +22,7 @@ export function endOf(socket: Socket): HeldEnd {
   return end
 }
 
-/** The end of a client, which node:http hears of once each `hold()` has had its `release()`. */
+/** A client's half-close, which is passed to node:http once every `hold()` has been matched by a `release()`. */
 class HeldEnd {
   readonly #socket: Socket
   readonly #listeners: (() => void)[]
@@ -32,7 +32,7 @@ class HeldEnd {
     this.#socket = socket
     this.#listeners = socket.readableEnded ? [] : (socket.listeners('end') as (() => void)[])
     socket.removeAllListeners('end').once('end', () => this.#pass())
-    // One with TLS would end by itself.
+    // A TLS socket would otherwise close automatically.
     socket.allowHalfOpen = true
   }
 
@@ -47,7 +47,7 @@ class HeldEnd {
 
   #pass(): void {
     const socket = this.#socket
-    // The parser of a connection that is closed may be reading another one by now.
+    // The parser of a closed connection may already have been reused for another connection.
     if (this.#holds > 0 || !socket.readableEnded || socket.destroyed) return
     for (const listener of this.#listeners.splice(0)) listener.call(socket)
   }

@@ -1,5 +1,6 @@
 /**
- * What node:http hands over, as the API needs it: headers in one pass, bodies with a limit, the end of the caller.
+ * Slow-path exchange: adapts a node:http request to the API, with header access, body size limits and disconnect
+ * detection.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, HanseError } from '#base'
@@ -10,12 +11,12 @@ import { Exchange } from './exchange.ts'
 import { holdEnd } from './held-end.ts'
 import type { KnownRequest } from './known-requests.ts'
 
-/** A larger body is taken only from those who have a use for it: who may write something. */
+/** A larger body is accepted only from a token with some write permission. */
 export const MAX_UNASKED_BODY_BYTES = 32 * 1024
 
-/** Chunks that a body may come in: each costs as much as some hundred bytes, be it a single one. */
+/** Maximum chunks per body. Even a one-byte chunk costs as much as several hundred bytes. */
 export const MAX_BODY_CHUNKS = 8_192
-/** Most bytes that are read and dropped of a body that is not needed any more. */
+/** Maximum bytes to read and discard from a body that is no longer needed. */
 export const MAX_DROPPED_BYTES = 4 * 1024 * 1024
 const MAX_DROPPED_CHUNKS = 1_024
 
@@ -25,7 +26,7 @@ export interface IncomingOptions {
   readonly answeredBy: (response: ServerResponse, known: KnownRequest) => void
 }
 
-/** A request that node:http has read, and writes the answer of. */
+/** A request that node:http parsed and will write the response for. */
 export class Incoming extends Exchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
@@ -72,7 +73,7 @@ export class Incoming extends Exchange {
     const tell = () => {
       if (!response.writableFinished) callback()
     }
-    // Destroyed by its end, or because whoever asked has left already.
+    // The response is destroyed if it has finished or the client has already disconnected.
     if (response.destroyed) tell()
     else response.on('close', tell)
   }
@@ -87,15 +88,15 @@ export class Incoming extends Exchange {
 
   protected write(answer: Answer): void {
     const { request, response } = this
-    // The rest of a body that has a length node:http drops by itself, so that the connection can go on.
+    // node:http discards the rest of a Content-Length body by itself, so that the connection can be reused.
     if (!request.complete && request.headers['transfer-encoding'] !== undefined) dropRest(request)
     if (!response.destroyed && !response.headersSent) this.#options.write(answer, response)
   }
 }
 
 /**
- * Reads and drops what is left of a body when its answer is known, so that whoever still sends gets to read it. Who does not
- * come to an end is closed.
+ * Discards the rest of a body once the response is known, so that a client that is still sending can read the response.
+ * The connection is closed if the body is too long.
  */
 function dropRest(request: IncomingMessage): void {
   let [bytes, chunks] = [0, 0]
@@ -106,9 +107,9 @@ function dropRest(request: IncomingMessage): void {
 }
 
 /**
- * Reads to the end or to the limit; what comes beyond it is dropped, so that the answer still reaches the caller.
+ * Reads a body up to a limit. Excess data are discarded, so that the response still reaches the client.
  *
- * @param whenLarge - asked once before more than MAX_UNASKED_BODY_BYTES are taken; the body is refused with what it throws
+ * @param whenLarge - called once before more than MAX_UNASKED_BODY_BYTES are read; its error rejects the body
  */
 function readBody(
   request: IncomingMessage,
@@ -145,10 +146,10 @@ function readBody(
       ask = undefined
     })
     request.on('end', () => resolve(body.bytes()))
-    // node:http emits an error when the client disconnects, which is no failure of the server.
+    // node:http emits an error when the client disconnects, which is not a server failure.
     request.on('error', (error) => reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }, error)))
     const onClose = () => {
-      // Comes after each body; to make an error costs more than all else here.
+      // 'close' follows every body, and creating an error would cost more than everything else here.
       if (!request.readableEnded) reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }))
     }
     if (request.closed) onClose()

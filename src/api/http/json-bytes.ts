@@ -1,24 +1,27 @@
 /**
- * Reply values → the bytes of Consul's JSON: Go's escaping, and the indented form of `?pretty`.
+ * Encodes replies as Consul-compatible JSON, with Go's escaping and the indented `?pretty` format.
  */
 import type { Steps } from './long-work.ts'
 
-/** What Go escapes beyond JSON.stringify; inside JSON text they can only stand in strings. */
+/** Characters that Go escapes and JSON.stringify does not. In JSON text they occur only inside strings. */
 const GO_ESCAPED = /[<>&\u2028\u2029]/
 const GO_ESCAPED_ALL = /[<>&\u2028\u2029]/g
 const PRETTY_INDENT = 4
-/** Items of a list that are written in one step. */
+/** List items encoded per step. */
 export const STEP_ITEMS = 32
 const COMMA = Buffer.from(',')
 
-/** @param value - what JSON.stringify takes, as `kind.toJson()` gives it */
+/** @param value - a JSON-serializable value, as returned by `kind.toJson()` */
 export function jsonBytes(value: unknown, pretty: boolean): Buffer {
   const text = pretty ? `${JSON.stringify(value, null, PRETTY_INDENT)}\n` : JSON.stringify(value)
   if (!GO_ESCAPED.test(text)) return Buffer.from(text)
   return Buffer.from(text.replace(GO_ESCAPED_ALL, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`))
 }
 
-/** The same bytes as jsonBytes() makes of the whole list, in steps. @param show - gives the value of an item */
+/**
+ * Encodes a list incrementally, producing the same bytes as jsonBytes(). @param show - converts an item to its JSON
+ * value
+ */
 export function* jsonListBytes<T>(items: readonly T[], show: (item: T) => unknown, pretty: boolean): Steps<Buffer> {
   const part = (at: number) =>
     jsonBytes(

@@ -1,15 +1,16 @@
 /**
- * Requests that were asked before, byte for byte, and how they are answered: whoever asks again and again sends the same bytes.
+ * The request cache: maps the raw bytes of a repeated request to its read plan. Polling clients send identical bytes
+ * every time.
  *
- * To read a request costs more than all else that a read of memory does (`npm run bench -- http`). Blocking reads are not
- * known: their URLs change with every index, and they wait far longer than it takes to read one.
+ * Parsing a request costs more than the rest of an in-memory read (`npm run bench -- http`). Blocking queries are not
+ * cached: their URLs change with every index, and they block far longer than parsing takes.
  */
 import type { ReadPlan } from './read-plan.ts'
 import type { RequestTimes } from './request-times.ts'
 
-/** The most requests that are known; the oldest goes first. */
+/** Maximum cached requests. The oldest is evicted first. */
 export const MAX_KNOWN_REQUESTS = 8192
-/** The longest request that is known by its bytes. */
+/** Longer requests are not cached. */
 const MAX_KNOWN_BYTES = 2048
 const [FIRST_OF_GET = 0] = Buffer.from('G')
 /** Memory for the cached requests and their plans, without response bodies. */
@@ -23,11 +24,11 @@ export interface KnownRequest {
   readonly plan: ReadPlan
   readonly times: RequestTimes
   readonly gzip: boolean
-  /** The agent's own token, where the answer is for its rights because the request brought none. */
+  /** The agent's default token, if the plan uses it because the request has no token. */
   readonly defaultToken: string | undefined
 }
 
-/** The first bytes of a request as what it may be known by; empty where it cannot be known. */
+/** Returns the cache key for the first chunk of a request, or an empty string if the request is not cacheable. */
 export function knownText(chunk: Buffer): string {
   return chunk[0] === FIRST_OF_GET && chunk.length <= MAX_KNOWN_BYTES ? chunk.toString('latin1') : ''
 }
@@ -57,7 +58,10 @@ export class KnownRequests {
     return this.#known.get(bytes)?.request
   }
 
-  /** Caches a request and evicts the oldest ones beyond the limits. Call it each time that the plan has made a new response. */
+  /**
+   * Caches a request and evicts the oldest ones beyond the limits. Call it whenever the plan has produced a new
+   * response.
+   */
   keep(bytes: string, request: KnownRequest): void {
     if (!isCacheable(bytes)) return
     this.#drop(bytes)

@@ -1,26 +1,29 @@
 /**
- * Work that would hold up every other request, such as writing a list of 100,000 checks: it goes on for a moment in each turn of
- * the event loop. What is over within its first moment is there at once, so that short answers pay nothing for it.
+ * Cooperative time slicing for work that would block the event loop, such as encoding a list of 100,000 checks. Work
+ * that finishes within its first slice returns synchronously, so small responses pay nothing.
  */
 import type { Clock } from '#base'
 
-/** Work that may pause after each step, where it tells about how many are left. */
+/** Work that can pause after each step. It yields the approximate number of remaining steps. */
 export type Steps<T> = Generator<number, T, undefined>
 
-/** How long work goes on before others have their turn. */
+/** How long work runs before it yields to the event loop. */
 export const MOMENT_MS = 4
-/** Each holds what it has made so far. A further one is done at once, which keeps its asker from starting more. */
+/**
+ * Maximum paused tasks, since each holds its partial output. Further tasks run to completion synchronously, which
+ * applies backpressure to their clients.
+ */
 export const MAX_PAUSED = 32
 
 interface Paused {
   left: number
-  /** Goes on for a moment. @returns whether it is over */
+  /** Runs for one time slice. @returns whether the task has finished */
   resume(): boolean
 }
 
 export class LongWork {
   readonly #clock: Clock
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #paused: Paused[] = []
   #isTurnOfOldest = false
 
@@ -28,7 +31,9 @@ export class LongWork {
     this.#clock = clock
   }
 
-  /** What the work gives, at once or in time. @throws what it throws in its first moment */
+  /**
+   * Runs the work and returns its result, synchronously if it fits in one slice. @throws errors from the first slice
+   */
   run<T>(steps: Steps<T>): T | Promise<T> {
     const first = this.#advance(steps, this.#paused.length < MAX_PAUSED ? MOMENT_MS : Number.POSITIVE_INFINITY)
     if (first.done) return first.value
@@ -58,7 +63,10 @@ export class LongWork {
     return step
   }
 
-  /** The shortest and the oldest take turns: none waits behind a longer one, none for ever, and few are half made at a time. */
+  /**
+   * Alternates between the shortest and the oldest task, so that short tasks do not wait behind long ones, none
+   * starves, and few are half done at once.
+   */
   #turn(): void {
     this.#isTurnOfOldest = !this.#isTurnOfOldest
     const next = this.#paused.reduce((best, each) => (!this.#isTurnOfOldest && each.left < best.left ? each : best))
@@ -67,7 +75,7 @@ export class LongWork {
   }
 }
 
-/** Goes on with what is there at once, or in time. */
+/** Chains a function onto a value or a promise, staying synchronous for a value. */
 export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value)
 }

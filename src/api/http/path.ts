@@ -1,5 +1,5 @@
 /**
- * From the raw request target to a path that routes can be looked up with, as Go's server sees it.
+ * Parses a raw request target into a path for route lookup, with the same decoding and cleaning as Go's HTTP server.
  */
 
 export type PathReading =
@@ -9,12 +9,12 @@ export type PathReading =
 
 export const MAX_TARGET_CHARACTERS = 16_384
 
-/** Letters, marks, numbers, punctuation, symbols and the space; everything else is refused in a path. */
+/** A path may contain only letters, marks, numbers, punctuation, symbols and spaces. */
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
-/** What most paths are: nothing to decode, nothing to refuse, nothing to clean. */
+/** Fast path for typical paths, which need no decoding, validation or cleaning. */
 const PLAIN = /^(?:\/[\w-][\w.-]*)+$/
 const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
-/** Keys may have any shape, so their paths are left as they are. */
+/** KV keys can be arbitrary, so their paths are not cleaned. */
 const KEPT_AS_IS = '/v1/kv/'
 
 export function readPath(target: string): PathReading {

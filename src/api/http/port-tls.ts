@@ -1,5 +1,5 @@
 /**
- * The TLS of an open port: certificates and demands on clients, which may change.
+ * Reloads the TLS certificates and client verification settings of a listening server.
  */
 import type { SecureContextOptions, Server } from 'node:tls'
 
@@ -8,9 +8,9 @@ export interface HttpsOptions extends SecureContextOptions {
   readonly rejectUnauthorized: boolean
 }
 
-/** Gives new connections another certificate and other demands on clients. */
+/** Applies a new certificate and client verification settings to new connections. */
 export function renewTls(server: Server, { requestCert, rejectUnauthorized, ...context }: HttpsOptions): void {
   server.setSecureContext(context)
-  // Read by the runtime for each connection; it has no call to set them.
+  // Node.js reads these properties for each connection and has no setter for them.
   Object.assign(server, { requestCert, rejectUnauthorized })
 }

@@ -1,5 +1,5 @@
 /**
- * The open ports of the HTTP API: plain, with TLS, and Unix sockets.
+ * The listeners of the HTTP API (plaintext, TLS and Unix sockets) and their graceful shutdown.
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https'
@@ -11,25 +11,25 @@ import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 import type { OnAnswered } from './short-way.ts'
 import type { Due } from './turns.ts'
 
-/** Most connections that wait to be taken, as when thousands of clients come back at once. */
+/** The listen backlog, sized for thousands of clients reconnecting at once. */
 const BACKLOG = 1024
-/** How often the runtime looks for requests whose headers take too long. */
+/** How often Node.js checks for requests that have exceeded the headers timeout. */
 const HEADERS_CHECK_MS = 5_000
-/** How long requests that were taken may go on when the server ends. */
+/** Grace period for in-flight requests at shutdown. */
 const DRAIN_LIMIT_MS = 500
-/** The same for requests that change something, which cannot be sent a second time: as long as the store may take. */
+/** Grace period for in-flight writes, which cannot safely be retried. It is as long as the store may take. */
 const WRITE_LIMIT_MS = 10_000
 const DRAIN_LOOK_MS = 10
 const TICKET_KEY_BYTES = 48
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
-/** Where the HTTP API listens, and whether it speaks TLS there. */
+/** A listen address of the HTTP API, with its TLS settings. */
 export interface ListenAddress {
   readonly host: string
   readonly port: number
-  /** A Unix socket in the place of host and port, by its path. */
+  /** A Unix socket to listen on instead of host and port. */
   readonly socket?: SocketFile
-  /** Makes it HTTPS. */
+  /** Enables HTTPS. */
   readonly tls?: HttpsOptions
 }
 
@@ -44,20 +44,20 @@ export interface HttpPortsOptions {
   readonly log: Logger
   readonly headersTimeoutMs: number
   readonly random: Random
-  /** Whether other threads are to listen at the same ports. */
+  /** Whether worker threads also listen on the same ports. */
   readonly isShared?: boolean | undefined
-  /** 0: the runtime's limit, 16 KiB. */
+  /** 0 for the Node.js default of 16 KiB. */
   readonly maxHeaderBytes?: number | undefined
   readonly handshakeTimeoutMs?: number | undefined
   readonly onConnection: (socket: Socket) => void
-  /** Called with each connection once requests can be read from it: after its TLS handshake. */
+  /** Called for each connection once requests can be read from it, after any TLS handshake. */
   readonly onReadable: (socket: Socket, onAnswered?: OnAnswered) => void
   readonly onRequest: RequestListener
-  /** Requests that node:http has not read. */
+  /** In-flight requests on the fast path. */
   readonly due: Due
 }
 
-/** A port that other threads may listen at, and the TLS that is spoken there. */
+/** An address that worker threads may listen on, with its TLS settings. */
 export interface SharedAddress {
   readonly host: string
   readonly port: number
@@ -75,13 +75,13 @@ export class HttpPorts {
   readonly #options: HttpPortsOptions
   readonly #listeners = new Set<Listener>()
   readonly #secure = new Set<TlsServer>()
-  /** The ports that other threads listen at, too. */
+  /** The ports shared with worker threads. */
   readonly #shared = new Set<SharedPort>()
-  /** Connections that other threads have accepted and pass on. */
+  /** Connections that worker threads accepted and forward to this thread. */
   readonly #passedOn = new Map<Socket, OnAnswered>()
-  /** Connections that requests are read from. */
+  /** Connections that are ready for requests. */
   readonly #open = new Set<Socket>()
-  /** Requests that node:http has read and whose answers are not taken whole yet. */
+  /** In-flight node:http requests, counted until their response is fully sent. */
   readonly #due: Due = { requests: 0, writes: 0 }
   #ending = false
 
@@ -89,7 +89,7 @@ export class HttpPorts {
     this.#options = options
   }
 
-  /** Whether the server ends: whoever keeps a connection is to ask the next question elsewhere. */
+  /** Whether the server is shutting down, so keep-alive clients should send their next request elsewhere. */
   get ending(): boolean {
     return this.#ending
   }
@@ -112,7 +112,8 @@ export class HttpPorts {
     const secure = shown ? createTlsServer(shown, onRequest) : undefined
     const server = secure ?? createServer(limits, onRequest)
     server.keepAliveTimeout = KEEP_ALIVE_TIMEOUT_MS
-    // Left to node:http, it would be answered unseen, and the short way would be wrong about where the next request ends.
+    // By default node:http would respond without notifying us, and the fast path would lose track of request
+    // boundaries.
     server.on('checkExpectation', (_, response) => void response.writeHead(417, { Connection: 'close' }).end())
     server.on('connection', onConnection)
     server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {
@@ -153,12 +154,12 @@ export class HttpPorts {
     return [...this.#shared].map(({ host, port, tls }) => ({ host, port, tls }))
   }
 
-  /** A session that began in one thread goes on in another. */
+  /** Shares the session ticket keys, so that a TLS session can be resumed in any thread. */
   #withTickets(tls: HttpsOptions): HttpsOptions {
     return this.#options.isShared ? { ...tls, ticketKeys: this.#options.random.bytes(TICKET_KEY_BYTES) } : tls
   }
 
-  /** Takes a connection that another thread has accepted at a shared port, and keeps for as long as it wants to. */
+  /** Takes over a connection that a worker thread accepted on a shared port and continues to own. */
   take(socket: Socket, port: number, onAnswered: OnAnswered): void {
     const { server, tls } = [...this.#shared].find((each) => each.port === port) ?? {}
     if (server === undefined) {
@@ -167,19 +168,22 @@ export class HttpPorts {
     }
     this.#passedOn.set(socket, onAnswered)
     socket.once('close', () => this.#passedOn.delete(socket))
-    // TLS ends where the connection was accepted.
+    // The worker thread has already terminated TLS.
     if (tls !== undefined) this.#options.onConnection(socket)
     server.emit(tls === undefined ? 'connection' : 'secureConnection', socket)
   }
 
-  /** Gives new HTTPS connections another certificate and other demands on clients. Session tickets of older ones are void. */
+  /**
+   * Applies a new certificate and client verification settings to new HTTPS connections. Existing session tickets
+   * become invalid.
+   */
   renewTls(options: HttpsOptions): void {
     const tls = this.#withTickets(options)
     for (const shared of this.#shared) if (shared.tls) shared.tls = tls
     for (const server of this.#secure) renewTls(server, tls)
   }
 
-  /** Takes no connection any more, answers what was asked, and closes all ports and connections. */
+  /** Shuts down gracefully: stops accepting, finishes in-flight requests, and closes all ports and connections. */
   async close(): Promise<void> {
     this.#ending = true
     await Promise.all([...this.#listeners].map((listener) => listener.close()))
@@ -196,14 +200,14 @@ export class HttpPorts {
     this.#options.onRequest(request, response)
   }
 
-  /** Whether a client still has to take a part of an answer, whoever wrote that. */
+  /** Returns whether any connection has unsent response data, from either the fast or the slow path. */
   #isSending(): boolean {
     for (const { writableLength } of this.#open) if (writableLength > 0) return true
     return false
   }
 
   async #drain(server: Server): Promise<void> {
-    // Connections end in real time, whatever clock the server has.
+    // Connections drain in real time, regardless of the server's injected clock.
     const startedMs = systemClock.nowMs()
     let isClosed = false
     const due = (what: keyof Due) => this.#due[what] + this.#options.due[what]
@@ -211,13 +215,13 @@ export class HttpPorts {
     const passed = async (goesOn: () => boolean) => {
       while (goesOn() && mayGoOn(systemClock.nowMs() - startedMs)) await sleep(systemClock, DRAIN_LOOK_MS)
     }
-    // Takes no connection any more. Those that are open go on: node:http would also close those whose request it has not read, or
-    // whose answer is not taken whole yet.
+    // Only stop accepting. The close() of node:http would also close connections with a request that it has not parsed
+    // or a response that is not fully sent.
     const closed = new Promise<void>((resolve) => NetServer.prototype.close.call(server, () => resolve())).then(() => {
       isClosed = true
     })
     await passed(() => due('requests') > 0 || this.#isSending())
-    // This closes kept-alive connections that have nothing to answer.
+    // This closes idle keep-alive connections.
     server.close()
     await passed(() => !isClosed || this.#passedOn.size > 0)
     server.closeAllConnections()

@@ -1,12 +1,12 @@
 /**
- * Answers that are written without node:http, with the bytes that it would write.
+ * Writes HTTP responses directly to the socket, with the same bytes that node:http would write.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
 
-/** How long a connection is kept on which nothing is asked. */
+/** Idle timeout of a keep-alive connection. */
 export const KEEP_ALIVE_TIMEOUT_MS = 120_000
-/** Bodies up to here are written with their headers. */
+/** Bodies up to this size are sent in one write with their headers. */
 export const MAX_ONE_PIECE_BYTES = 2_048
 
 export class RawAnswers {
@@ -19,8 +19,10 @@ export class RawAnswers {
   }
 
   /**
-   * @param head - the status line and all headers but those that node:http adds
-   * @param isKept - whether more may be asked on the connection
+   * Writes one response.
+   *
+   * @param head - the status line and all headers except those that node:http adds
+   * @param isKept - whether the connection stays open for more requests
    */
   write(socket: Socket, head: string, body: Buffer, isKept = true): void {
     const whole = head + (isKept ? this.#lastHeaders() : `Date: ${this.#date()}\r\nConnection: close\r\n\r\n`)

@@ -1,5 +1,5 @@
 /**
- * A client that sends HTTP as it is told to, byte for byte, and reads answers that have a length.
+ * Test client that sends raw HTTP bytes and reads responses that have a Content-Length.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ export const get = (path: string, headers = '') => `GET ${path} HTTP/1.1\r\nHost
 export const put = (path: string, body: string) =>
   `PUT ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`
 
-/** Reads answers with a length from a connection, one after the other. */
+/** Reads successive Content-Length responses from a connection. */
 async function* answersOn(socket: Socket): AsyncGenerator<{ head: string; body: string }> {
   let received = ''
   for await (const chunk of socket) {
@@ -41,7 +41,7 @@ export async function open(port: number) {
   return { socket, next, ask }
 }
 
-/** Cuts a text at random places, or not at all. */
+/** Splits a text at random positions, or not at all. */
 function* cut(text: string, random: Random): Generator<string> {
   for (let from = 0; from < text.length; ) {
     const size = random.float() < 0.5 ? text.length : 1 + random.int(60)
@@ -51,8 +51,8 @@ function* cut(text: string, random: Random): Generator<string> {
 }
 
 /**
- * Asks on `connections` connections, one after the other, for keys and writes others, cut at random places and many at once, and
- * expects every answer in its turn. The body of a write looks like a request that is known.
+ * Sends pipelined, randomly fragmented KV reads and writes on `connections` successive connections, and asserts that
+ * the responses arrive in order. The body of each write looks like a cached request.
  */
 export async function askInPieces(port: number, random: Random, connections: number): Promise<void> {
   const keys = ['a', 'b', 'c']

@@ -1,8 +1,8 @@
 /**
- * The parameters that all reads share → the query options of their operation.
+ * Parses the query parameters common to all reads into the operation's query options.
  *
- * `index` and `wait` (blocking), `stale`, `consistent`, `leader`, `max_stale`, `cached`, `filter`, `near`, `node-meta`,
- * `tag`.
+ * These are `index` and `wait` (blocking queries), `stale`, `consistent`, `leader`, `max_stale`, `cached`, `filter`,
+ * `near`, `node-meta` and `tag`.
  */
 import { parseDuration } from '#base'
 import { QuerySource } from '#codec'
@@ -43,7 +43,7 @@ function bad(text: string): Error {
   return apiError('BAD_PARAMETER', { text })
 }
 
-/** Indexes beyond 2^53 (event lists have such) wait like the highest that we can hold. */
+/** Indexes above 2^53, which event lists have, are clamped to the largest safe integer. */
 function indexOf(text: string | null): number {
   if (text === null || text === '') return 0
   if (!/^\d{1,20}$/.test(text)) throw bad('Invalid index')
@@ -64,7 +64,7 @@ function maxStaleOf(text: string | null): number {
   return ns
 }
 
-/** `?near=`: sort by distance from a node; `_agent` is the one that was asked. */
+/** Parses `?near=`, which sorts by distance from a node. `_agent` means the agent that received the request. */
 export function sourceOf(
   query: URLSearchParams,
   datacenter: string,
@@ -75,7 +75,7 @@ export function sourceOf(
   return QuerySource.of({ Datacenter: datacenter, Node: near === '_agent' ? agentNode : near })
 }
 
-/** `?node-meta=key:value`, any number of them; null without. */
+/** Parses all `?node-meta=key:value` parameters. Returns null if there are none. */
 export function nodeMetaOf(query: URLSearchParams): Readonly<Record<string, string>> | null {
   const pairs = query.getAll('node-meta')
   if (pairs.length === 0) return null

@@ -1,8 +1,9 @@
 /**
- * A read, planned once per URL: the operation, its arguments, and how its reply looks in HTTP.
+ * A read plan, built once per URL: the operation, its arguments, and how to render its reply as an HTTP response.
  *
- * As long as nothing that the answer read has changed, serving it again is one check and the same bytes. Blocking reads
- * wait on the shared answer. What cannot be shared (another datacenter, a consistent read) is called each time.
+ * Until the result is invalidated, serving it again costs one validity check and reuses the same bytes. Blocking
+ * queries wait on the cached result. Uncacheable reads (another datacenter, consistent mode) call the operation every
+ * time.
  */
 import { HanseError } from '#base'
 import type { QueryMeta, QueryOptions } from '#codec'
@@ -27,24 +28,24 @@ export type Presented =
   | { readonly kind: 'bytes'; readonly status?: number; readonly headers: HeaderList; readonly body: Buffer }
   | { readonly kind: 'bare'; readonly status: number; readonly meta: boolean }
 
-/** Shows a reply as the JSON of a value, which is made only when it is needed. */
+/** Renders a reply as the JSON of a lazily computed value. */
 export const asJson = (value: () => unknown): Presented => ({
   kind: 'json',
   write: (pretty) => jsonBytes(value(), pretty),
 })
 
-/** Shows a reply as a list, of which a long one is written while other requests go on. */
+/** Renders a reply as a JSON list. Long lists are time-sliced so that other requests can proceed. */
 export const asJsonList = <T>(items: () => readonly T[] | null, show: (item: T) => unknown): Presented => ({
   kind: 'json',
   write: (pretty, work) => work.run(jsonListBytes(items() ?? [], show, pretty)),
 })
 
 export interface ReadTraits {
-  /** Errors of the operation carry index 1 and no known leader, as those of Consul's catalog do. */
+  /** Whether error responses carry index 1 and no known leader, as Consul's catalog errors do. */
   readonly metaOnError?: boolean
-  /** `X-Consul-Effective-Consistency` is shown. */
+  /** Whether to send `X-Consul-Effective-Consistency`. */
   readonly showsConsistency?: boolean
-  /** Index, leader and contact are shown; not by the few reads that have no index. */
+  /** Whether to send the index, leader and last-contact headers. False for the few reads without an index. */
   readonly showsMeta?: boolean
 }
 
@@ -55,29 +56,35 @@ export interface PlanContext {
 
 export interface ReadCaller {
   readonly remoteAddress: string
-  /** Calls back when the connection closes before it was answered. */
+  /** Calls back if the connection closes before the response is sent. */
   onGone(callback: () => void): void
-  /** Ends with the caller; made only when needed. */
+  /** Aborts when the client disconnects. It is created lazily. */
   readonly signal: AbortSignal
-  /** Tells that the answer is being written: who has only ended its half of the connection still gets it. */
+  /**
+   * Signals that the response is being rendered, so that a client that has half-closed the connection still receives
+   * it.
+   */
   stayFor(work: Promise<unknown>): void
-  /** Takes an answer that was not there at once. */
+  /** Sends a response that was not available synchronously. */
   deliver(answer: Answer): void
 }
 
 export interface ReadPlan {
-  /** The answer that was given before, as long as it is good. */
+  /** Returns the cached response if it is still valid. */
   again(gzip: boolean): Answer | undefined
-  /** The answer where it is known at once, else undefined: it is delivered later. Never throws: errors are answers. */
+  /**
+   * Returns the response if it is available synchronously. Otherwise returns undefined and delivers it later. Never
+   * throws: errors become responses.
+   */
   serve(gzip: boolean, caller: ReadCaller): Answer | undefined
-  /** The answer that was given before without its age, for who may give it, too, until it is outdated. */
+  /** Returns the cached response without freshness headers, for worker threads to serve until it is invalidated. */
   lend(gzip: boolean): { readonly answer: Answer; readonly onOutdated: Validity['onOutdated'] } | undefined
-  /** Bytes of body that the plan holds. */
+  /** The body bytes that the plan retains. */
   readonly heldBytes: number
 }
 
 const NS_PER_MS = 1_000_000
-/** Headers of errors that come from a read. */
+/** Headers of a read's error response. */
 export const ERROR_META: HeaderList = [
   'X-Consul-Index',
   '1',
@@ -89,9 +96,9 @@ export const ERROR_META: HeaderList = [
   'blocking-query',
 ]
 
-/** Says that another datacenter does not know the token of the request. */
+/** Notes that the target datacenter does not know the request's token. */
 const LOCAL_TOKEN_HEADER = 'X-Hanse-Local-Token'
-/** Something was left out that the caller's token may not see. */
+/** Marks a response as filtered by ACLs. */
 export const FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
 interface Prepared {
@@ -105,7 +112,7 @@ export interface ReadPlanOptions<A, R> extends ReadTraits {
   readonly operation: ReadOperation<A & ReadArgs, R & QueryMeta>
   readonly args: A & ReadArgs
   readonly pretty: boolean
-  /** Tells apart routes that show one reply in different ways. */
+  /** Distinguishes routes that render the same reply differently. */
   readonly format: string
   readonly present: (reply: R & QueryMeta) => Presented
 }
@@ -149,7 +156,8 @@ class Plan<A, R> implements ReadPlan {
 
   lend(gzip: boolean): ReturnType<ReadPlan['lend']> {
     const prepared = this.#prepared
-    // What is said of a cache depends on who asks first, and who names an age of his own has it checked each time.
+    // Not shareable: the `X-Cache` header depends on which request comes first, and a request's own `max_stale` must be
+    // checked every time.
     const isOwn = this.#cached || this.#options.args.MaxStaleDuration > 0
     if (prepared === undefined || isOwn || this.again(gzip) === undefined) return undefined
     return { answer: this.#shared(prepared, gzip), onOutdated: (callback) => prepared.validity.onOutdated(callback) }
@@ -180,7 +188,7 @@ class Plan<A, R> implements ReadPlan {
     }
   }
 
-  /** As `serve()`, with what was read. */
+  /** Like `serve()`, for a result that has already been read. */
   answerWith(live: LiveAnswer<R & QueryMeta>, gzip: boolean, caller: ReadCaller): Answer | undefined {
     try {
       const prepared = this.#prepare(live, gzip)
@@ -189,7 +197,8 @@ class Plan<A, R> implements ReadPlan {
         return this.#answer(prepared, gzip, false)
       }
       caller.stayFor(prepared)
-      // Not kept: what a plan holds is counted when it is asked. The next request finds the bytes with the shared answer.
+      // Do not store this in the plan, whose size is accounted only at request time. The next request finds the bytes
+      // in the query cache.
       void prepared
         .then((late) => this.#answer(late, gzip, false))
         .catch((thrown: unknown) => this.#error(thrown))
@@ -235,7 +244,7 @@ class Plan<A, R> implements ReadPlan {
     })
   }
 
-  /** A route's format begins with its own name and may end with a caller's words, so all else stands before it. */
+  /** A route's format starts with its name and may end with client input, so any other qualifier must be a prefix. */
   #format(): string {
     return this.#options.pretty ? `pretty ${this.#options.format}` : this.#options.format
   }
@@ -334,7 +343,7 @@ export function factHeaders(reply: QueryMeta): HeaderList {
   ]
 }
 
-/** Returns the same answer with headers for its freshness at this moment. */
+/** Returns a copy of the response with the current freshness headers. */
 function withContact(answer: Answer, { knownLeader, lastContactMs }: Contact): Answer {
   const headers = [...answer.headers]
   const put = (name: string, value: string) => {
@@ -346,12 +355,12 @@ function withContact(answer: Answer, { knownLeader, lastContactMs }: Contact): A
   return { status: answer.status, headers, body: answer.body }
 }
 
-/** For reads that have no plan. */
+/** Returns the query metadata headers, for reads without a plan. */
 export function metaHeaders(reply: QueryMeta, args: Consistency): HeaderList {
   return [...consistencyHeader(args), ...factHeaders(reply)]
 }
 
-/** The facts of `metaHeaders()` as fields, for the few answers that have them in their body, too. */
+/** Returns the metadata of `metaHeaders()` as fields, for the few responses that repeat it in the body. */
 export function metaFields(reply: QueryMeta, args: Consistency): object {
   const { Index, LastContact, KnownLeader, ResultsFilteredByACLs } = reply
   const freshness = { Index: Math.max(1, Index), LastContact, KnownLeader, ConsistencyLevel: levelOf(args) }

@@ -1,8 +1,8 @@
 /**
- * How long requests took, by route and method: `consul.api.http`.
+ * The `consul.api.http` request latency metric, by route and method.
  *
- * The registry finds a series by a key made of its labels; a route's series is looked up that way once, because doing it for
- * each request would be a good part of what a request costs.
+ * The registry looks a series up by a key built from its labels. Each route's series is memoized, because that lookup
+ * would be a significant part of a request's cost.
  */
 import type { Labels, Metrics, SampleSeries } from '#base'
 

@@ -1,5 +1,5 @@
 /**
- * One request as handlers see it: decoded path parts, parameters, body, the end of its caller.
+ * The request interface for handlers, with helpers that parse the token, query parameters and JSON body.
  */
 import type { HanseError } from '#base'
 import { goJsonError, type Kind, parseGoJson } from '#codec'
@@ -7,40 +7,40 @@ import { apiError } from '../errors.ts'
 
 export interface ApiRequest {
   readonly method: string
-  /** The decoded path behind the route's prefix: the key, service, node or datacenter. Empty for exact routes. */
+  /** The decoded path after the route's prefix: the key, service, node or datacenter. Empty for exact routes. */
   readonly rest: string
   readonly query: URLSearchParams
-  /** The datacenter that `?dc=` or `?datacenter=` names; empty for this one. */
+  /** The datacenter named by `?dc=` or `?datacenter=`; empty for the local datacenter. */
   readonly datacenter: string
   readonly pretty: boolean
   readonly remoteAddress: string
-  /** The token of the request, or the agent's default token where it brings none. */
+  /** The request's token, or the agent's default token if it has none. */
   readonly token: string
   /** Whether `token` came with the request. */
   readonly bringsToken: boolean
   header(name: string): string | undefined
-  /** Reads the body. @throws HanseError BODY_TOO_LARGE, or what `tooLarge` makes */
+  /** Reads the body. @throws HanseError BODY_TOO_LARGE, or the error from `tooLarge` */
   body(limitBytes: number, tooLarge?: (size: number) => HanseError): Promise<Buffer>
-  /** The body as it comes, for routes that take any length. */
+  /** Streams the body, for routes without a size limit. */
   stream(): AsyncIterable<Uint8Array>
-  /** Aborted when the caller is gone. */
+  /** Aborts when the client disconnects. */
   readonly signal: AbortSignal
 }
 
 export const MAX_JSON_BODY_BYTES = 2 * 1024 * 1024
 
-/** `?dc=`, or `?datacenter=`, which wins. */
+/** Returns the requested datacenter. `?datacenter=` takes precedence over `?dc=`. */
 export function datacenterOf(query: URLSearchParams): string {
   return query.get('datacenter') || query.get('dc') || ''
 }
 
-/** Returns the token that a request brings: `?token=`, `X-Consul-Token`, or a bearer token; empty without one. */
+/** Returns the request's token from `?token=`, `X-Consul-Token` or a bearer token, or an empty string. */
 export function tokenOf(query: URLSearchParams, request: Pick<ApiRequest, 'header'>): string {
   const named = query.get('token') || request.header('x-consul-token')
   return named || (/^bearer +(\S+) *$/i.exec(request.header('authorization') ?? '')?.[1] ?? '')
 }
 
-/** A flag is set by being there, whatever its value. */
+/** Returns whether a flag is present, regardless of its value. */
 export function isSet(query: URLSearchParams, name: string): boolean {
   return query.has(name)
 }
@@ -48,13 +48,13 @@ export function isSet(query: URLSearchParams, name: string): boolean {
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 
-/** A boolean as Go reads it; undefined when it is none. */
+/** Parses a boolean as Go does. Returns undefined for invalid text. */
 export function parseBool(text: string): boolean | undefined {
   if (TRUE.has(text)) return true
   return FALSE.has(text) ? false : undefined
 }
 
-/** An unsigned parameter of up to 64 bits, 0 when absent. @throws HanseError BAD_NUMBER */
+/** Parses an unsigned 64-bit parameter; 0 if absent. @throws HanseError BAD_NUMBER */
 export function uintParameter(query: URLSearchParams, name: string): number | bigint {
   const text = query.get(name)
   if (text === null || text === '') return 0
@@ -65,12 +65,12 @@ export function uintParameter(query: URLSearchParams, name: string): number | bi
 }
 
 /**
- * Reads a JSON body as a shape.
+ * Decodes a JSON body against a schema.
  *
- * @param names.type - Go's name of the type in errors about the body itself (`structs.RegisterRequest`)
- * @param names.path - the first part of paths in errors about a field
- * @param names.refusal - how errors begin, where that is not `Request decode failed`
- * @throws HanseError 400 `Request decode failed: …` in Go's words
+ * @param names.type - the Go type name used in errors about the whole body (`structs.RegisterRequest`)
+ * @param names.path - the path prefix used in errors about a field
+ * @param names.refusal - the error prefix, if it is not `Request decode failed`
+ * @throws HanseError 400 `Request decode failed: …` with Go's wording
  */
 export function decodeBody<T>(
   kind: Kind<T>,

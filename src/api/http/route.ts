@@ -1,62 +1,64 @@
 /**
- * Routes: a pattern, the methods it has, and what each does. A pattern that ends in "/" takes all paths below it.
+ * HTTP routes: a path pattern with a handler per method. A pattern that ends in "/" matches all paths under it.
  */
 import type { ServerResponse } from 'node:http'
 import type { Answer } from './answer.ts'
 import type { ReadPlan } from './read-plan.ts'
 import type { ApiRequest } from './request.ts'
 
-/** A read of the endpoints: planned once per URL, answered from shared bytes. */
+/** Handler for a read operation: planned once per URL and served from cached bytes. */
 export interface ReadHandler {
   readonly kind: 'read'
-  /** @throws HanseError for parameters that are wrong */
+  /** @throws HanseError for invalid parameters */
   plan(request: PlanRequest): ReadPlan
 }
 
-/** Anything else that ends in one answer. */
+/** Handler for any other request with a single response. */
 export interface CallHandler {
   readonly kind: 'call'
   run(request: ApiRequest): Answer | Promise<Answer>
 }
 
-/** An answer that goes on until the caller leaves. */
+/** Handler for a streaming response, which lasts until the client disconnects. */
 export interface StreamHandler {
   readonly kind: 'stream'
-  /** A promise that rejects answers with the error. */
+  /** If the returned promise rejects, the error is sent as the response. */
   run(request: ApiRequest, response: ServerResponse): void | Promise<void>
 }
 
 export type Handler = ReadHandler | CallHandler | StreamHandler
 
-/** What a plan is made of: nothing that differs between two requests for the same URL. */
+/** The inputs of a read plan, which are the same for all requests to a URL. */
 export interface PlanRequest {
   readonly rest: string
   readonly query: URLSearchParams
   readonly datacenter: string
   readonly pretty: boolean
-  /** The token of the request. A plan with a token is not kept. */
+  /** The request's token. A plan with a token is not retained. */
   readonly token: string
-  /** Whether the caller brought it; else it is the agent's own, which the caller may use here but not see. */
+  /**
+   * Whether the client sent the token. Otherwise it is the agent's default token, which the client may use but not see.
+   */
   readonly bringsToken: boolean
 }
 
-/** A pattern of paths, and a handler for each of its methods. "/" is the root alone, and has nothing below it. */
+/** A path pattern with a handler for each method. "/" matches only the root. */
 export interface Route {
   readonly pattern: string
   readonly methods: Readonly<Record<string, Handler>>
-  /** Which of the parameters `ns` and `partition` is refused, as in Consul for this endpoint; by default both. */
+  /** Which of the `ns` and `partition` parameters to reject, matching Consul for this endpoint; both by default. */
   readonly refuses?: 'namespace and partition' | 'partition' | 'nothing'
 }
 
 export const call = (run: CallHandler['run']): CallHandler => ({ kind: 'call', run })
 
-/** The route of a path, and what stands behind its prefix. */
+/** The route that matched a path, and the path after its prefix. */
 export interface RouteMatch {
   readonly route: Route
   readonly rest: string
 }
 
-/** Finds the route of a path: exact ones first, then the longest prefix. */
+/** Finds the route for a path: an exact match, or else the longest prefix. */
 export class RouteTable {
   readonly #exact = new Map<string, Route>()
   readonly #prefixes: Route[]

@@ -1,8 +1,9 @@
 /**
- * The HTTP API's server: connections, routing, limits, and writing answers.
+ * The HTTP API server: connections, routing, limits and response writing.
  *
- * A GET that was answered before is known by its bytes and answered from its plan (read-plan.ts). All else passes path, route,
- * method, restrictions, parameters and handler, whoever reads it: node:http, or, in plain cases, the short way (short-way.ts).
+ * A repeated GET is recognized by its bytes and served from its cached plan (read-plan.ts). Every other request goes
+ * through path parsing, routing, method and access checks, parameter parsing and its handler, whether it was parsed by
+ * node:http or, for simple requests, by the fast path (short-way.ts).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -40,7 +41,7 @@ import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
 type Target = Extract<PathReading, { readonly kind: 'path' }>
 
-/** Shared by all requests without parameters: never to be changed. */
+/** Shared by all requests without parameters, so it must not be modified. */
 const NO_QUERY = new URLSearchParams()
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
@@ -50,48 +51,50 @@ export interface HttpServerOptions {
   readonly random: Random
   readonly log: Logger
   readonly metrics: Metrics
-  /** Whether other threads are to listen at its ports, too. */
+  /** Whether worker threads also listen on the server's ports. */
   readonly isShared?: boolean
-  /** False: node:http parses every request, and no port is shared with reader threads, which depend on the fast path. */
+  /**
+   * If false, node:http parses every request, and no port is shared with worker threads, which depend on the fast path.
+   */
   readonly hasFastPath?: boolean
-  /** `limits.http_max_conns_per_client`; 0: no limit. */
+  /** `limits.http_max_conns_per_client`; 0 for no limit. */
   readonly maxConnectionsPerClient?: number
   readonly limits?: Partial<HttpLimits>
-  /** `http_config.max_header_bytes`; 0: the runtime's limit, 16 KiB. */
+  /** `http_config.max_header_bytes`; 0 for the Node.js default of 16 KiB. */
   readonly maxHeaderBytes?: number
   /** `limits.https_handshake_timeout`. */
   readonly handshakeTimeoutMs?: number
   /** `http_config.response_headers`. */
   readonly responseHeaders?: Readonly<Record<string, string>>
-  /** `http_config.block_endpoints`: prefixes of paths. */
+  /** `http_config.block_endpoints`: path prefixes. */
   readonly blockEndpoints?: readonly string[]
-  /** `http_config.allow_write_http_from`: networks ("127.0.0.0/8"); empty: from everywhere. */
+  /** `http_config.allow_write_http_from`: CIDRs such as "127.0.0.0/8". Empty allows all addresses. */
   readonly allowWriteHttpFrom?: readonly string[]
-  /** What this server lacks now, in words: told in a header of every answer. */
+  /** Returns a description of the server's degraded state, which is sent as a header on every response. */
   readonly degraded?: () => string | undefined
-  /** Access control; without it nobody is asked for a token. */
+  /** ACL settings. If unset, tokens are ignored. */
   readonly acl?: HttpAcl
-  /** While it returns false, requests are refused as in a datacenter without a leader, and clients ask again. */
+  /** While this returns false, requests fail with "No cluster leader", which clients retry. */
   readonly isServing?: () => boolean
 }
 
 export interface HttpAcl {
   readonly defaultPolicy: 'allow' | 'deny'
-  /** The token of requests that bring none. */
+  /** Returns the token for requests without one. */
   readonly defaultToken: () => string
-  /** Called before a large body is taken. @throws HanseError for a token that is unknown or may write nothing */
+  /** Called before a large body is read. @throws HanseError if the token is unknown or has no write permissions */
   readonly allowLargeBody: (token: string) => Promise<void>
 }
 
-/** An answer that another thread may give to the same request until it is outdated. */
+/** A response that worker threads may serve for the same request until it is invalidated. */
 export interface LendableAnswer {
-  /** Always the same object for the same answer. */
+  /** Identity key: always the same object for the same response. */
   readonly answer: object
-  /** The status line and the headers but those that node:http adds. */
+  /** The status line and headers, except those that node:http adds. */
   readonly head: string
   readonly body: Buffer
   readonly onOutdated: (callback: () => void) => () => void
-  /** Counts how often it was given there. */
+  /** Records how many times worker threads served it. */
   readonly used: (times: number) => void
 }
 
@@ -109,7 +112,7 @@ export class HttpServer {
   readonly #incoming: IncomingOptions
   #onTlsRenewed: (() => Promise<void>) | undefined
 
-  /** What it serves, a method and a pattern each: `GET /v1/agent/self`. */
+  /** Lists the served routes as method and pattern, such as `GET /v1/agent/self`. */
   get routes(): readonly string[] {
     return this.#options.routes.flatMap(({ pattern, methods }) =>
       Object.keys(methods).map((method) => `${method} ${pattern}`),
@@ -165,51 +168,55 @@ export class HttpServer {
     return this.#ports.listen(address)
   }
 
-  /** Gives new HTTPS connections another certificate and other demands on clients. Session tickets of older ones are void. */
+  /**
+   * Applies a new certificate and client verification settings to new HTTPS connections. Existing session tickets
+   * become invalid.
+   */
   async renewTls(options: HttpsOptions): Promise<void> {
     this.#ports.renewTls(options)
     await this.#onTlsRenewed?.()
   }
 
-  /** Takes no connection any more, answers what was asked, and closes all ports and connections. */
+  /** Shuts down gracefully: stops accepting, finishes in-flight requests, and closes all ports and connections. */
   close(): Promise<void> {
     return this.#ports.close()
   }
 
-  /** Ports that other threads may listen at. */
+  /** The ports that worker threads may listen on. */
   get sharedPorts(): HttpPorts['shared'] {
     return this.#ports.shared
   }
 
-  /** Calls back when `sharedPorts` have another certificate. */
+  /** Calls back when the certificate of `sharedPorts` changes. */
   onTlsRenewed(callback: () => Promise<void>): void {
     this.#onTlsRenewed = callback
   }
 
-  /** Whether the same question has the same answer now as before, where nothing has changed. */
+  /** Whether cached responses can be served as they are: the server is serving, not degraded and not shutting down. */
   get isPlain(): boolean {
     return this.#options.isServing?.() !== false && this.#writer.isPlain
   }
 
-  /** Requests that were answered because their bytes were known. */
+  /** The number of requests served from the request cache. */
   get answeredAgain(): number {
     return this.#shortWay.answers
   }
 
-  /** Has a share of the connections that are open end with their next answer, so that other threads get them. */
+  /** Closes a fraction of the open connections after their next response, to rebalance them onto worker threads. */
   spread(share: number): void {
     this.#shortWay.spread(share)
   }
 
-  /** Closes a connection after the response to its next request, which says `Connection: close`. */
+  /** Closes a connection after the response to its next request, which carries `Connection: close`. */
   closeAfterResponse(socket: Socket): void {
     this.#shortWay.closeAfterResponse(socket)
   }
 
   /**
-   * Takes a connection that another thread has accepted at a shared port.
+   * Takes over a connection that a worker thread accepted on a shared port.
    *
-   * @param onAnswered - told each time that all is answered that it has asked, and with what, where that may be lent
+   * @param onAnswered - called whenever all of the connection's requests have been served, with the last response if it
+   *   is shareable
    */
   take(socket: Socket, port: number, onAnswered: (answer: LendableAnswer | undefined) => void): void {
     this.#ports.take(socket, port, (last) => onAnswered(last && this.#lend(last)))
@@ -219,7 +226,7 @@ export class HttpServer {
     const lent = this.isPlain && this.#isForCaller(known) ? known.plan.lend(known.gzip) : undefined
     if (lent === undefined) return undefined
     const { answer, onOutdated } = lent
-    // The loan must not keep the plan alive, with bodies that nothing counts.
+    // The shared cache entry must not retain the plan, whose bodies would then be unaccounted for.
     const { times } = known
     const used = (count: number) => times.add(0, count)
     return { answer, head: this.#writer.headOf(answer), body: answer.body, onOutdated, used }
@@ -236,7 +243,9 @@ export class HttpServer {
     return true
   }
 
-  /** Whether who sends these bytes still has the rights that they are answered for. */
+  /**
+   * Returns whether a cached request is still valid for its client, which it is not if the default token has changed.
+   */
   #isForCaller({ defaultToken }: KnownRequest): boolean {
     return defaultToken === undefined || defaultToken === this.#options.acl?.defaultToken()
   }
@@ -250,7 +259,7 @@ export class HttpServer {
   #receive(request: IncomingMessage, response: ServerResponse): void {
     const known = this.#shortWay.arrived(request, response)
     const refusal = this.#connections.asked(request.socket)
-    // The response has no socket while the one before it is not over.
+    // A pipelined response has no socket until the previous response has finished.
     if (response.socket === null) {
       this.#connections.inTurn(request.socket, response, () => this.#handle(this.#exchange(request, response)))
     } else if (refusal !== undefined) this.#writer.write(refusal, response)
@@ -268,7 +277,7 @@ export class HttpServer {
     else this.#route(exchange)
   }
 
-  /** Has a handler answer a request that node:http has not read. @returns false where the long way is to answer */
+  /** Runs the handler for a fast-path request. @returns false if the request must take the slow path */
   #handleDirect(exchange: DirectExchange, known: KnownRequest | undefined): boolean {
     if (this.#options.isServing?.() === false || !this.#writer.canWriteDirect) return false
     if (known !== undefined && this.#isForCaller(known)) {
@@ -338,14 +347,17 @@ export class HttpServer {
 
   readonly #allowLargeBody = async (token: string): Promise<void> => this.#options.acl?.allowLargeBody(token)
 
-  /** A handler rejects before it has written anything, so that the error can still be the answer. */
+  /** A stream handler rejects only before it has written anything, so the error can still be sent as the response. */
   #stream(handler: StreamHandler, asked: Asked, exchange: Incoming): void {
     this.#connections.expectReader(exchange.response)
     const begun = handler.run(asked, exchange.response)
     if (begun instanceof Promise) begun.catch((thrown) => this.#fail(thrown, exchange))
   }
 
-  /** The answer to a method that has no handler. @throws HanseError ENDPOINT_BLOCKED, WRITE_REFUSED */
+  /**
+   * Applies the access restrictions, and returns the response for a method without a handler. @throws HanseError
+   * ENDPOINT_BLOCKED, WRITE_REFUSED
+   */
   #refusal(route: Route, path: string, exchange: Exchange): Answer | undefined {
     const { method } = exchange
     if (this.#options.blockEndpoints?.some((prefix) => path.startsWith(prefix))) {
@@ -354,7 +366,7 @@ export class HttpServer {
     if (
       !READ_METHODS.has(method) &&
       this.#writers !== undefined &&
-      // Who comes by a Unix socket is in no network.
+      // A Unix socket client is not in any network.
       !this.#writers(exchange.remoteAddress)
     ) {
       throw apiError('WRITE_REFUSED', {})
@@ -372,7 +384,7 @@ export class HttpServer {
     if (!(thrown instanceof HanseError)) {
       this.#options.log.error('request failed', { method: exchange.method, error: messageOf(thrown) })
     }
-    // The next chunks would cost as much as those before.
+    // Close the connection, because the remaining chunks would be as expensive as the earlier ones.
     exchange.deliver(errorAnswer(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))
   }
 
@@ -399,7 +411,10 @@ export class HttpServer {
   }
 }
 
-/** Never there at once: an answer to a request that node:http is still reading would end its connection. */
+/**
+ * Runs a handler, always asynchronously: responding while node:http is still parsing the request would close the
+ * connection.
+ */
 function answerOf(handler: CallHandler, asked: Asked): Promise<Answer> {
   try {
     return Promise.resolve(handler.run(asked))

@@ -1,9 +1,9 @@
 /**
- * The short way from a connection to an answer: a request whose bytes are known is answered at once, and one that came whole
- * (whole-request.ts) goes to its handler, both without node:http.
+ * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
+ * simple request that arrived in one piece (whole-request.ts) goes straight to its handler.
  *
- * All else, and all that is in doubt, goes to node:http, which sees each connection's first request too: it times idle
- * connections, and the limits on a client's connections are asked then.
+ * Everything else, and anything doubtful, takes the slow path through node:http. So does each connection's first
+ * request, because that sets up the idle timeout and checks the per-client connection limit.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -20,15 +20,15 @@ const FIRST_OF_PUT_AND_POST = 0x50
 
 export interface ShortWayOptions extends DirectOptions {
   readonly random: Random
-  /** The longest head that is read without node:http. */
+  /** Maximum size of a request head on the fast path. */
   readonly maxHeadBytes: number
-  /** Writes the answer where it is there at once. @returns false where the request has to go the long way */
+  /** Writes the cached response if it is still valid. @returns false if the request must take the slow path */
   readonly answer: (request: KnownRequest, socket: Socket) => boolean
-  /** Has a handler answer, now or later. @returns false where the request has to go the long way */
+  /** Runs the handler, which may respond asynchronously. @returns false if the request must take the slow path */
   readonly handle: (exchange: DirectExchange, known: KnownRequest | undefined) => boolean
 }
 
-/** Told each time that all is answered that a connection has asked; with the last request, where it was known before. */
+/** Called whenever all of a connection's requests have been served, with the last request if it was cached. */
 export type OnAnswered = (last: KnownRequest | undefined) => void
 
 export class ShortWay {
@@ -37,15 +37,15 @@ export class ShortWay {
   readonly #repeats = new RepeatFilter()
   readonly #connections = new WeakMap<Socket, Connection>()
   readonly #gathering = new Gathering()
-  /** The connection whose bytes node:http reads at this moment. */
+  /** The connection whose bytes node:http is currently parsing. */
   #read: Connection | undefined
-  /** The share of the connections from before that are to come back, so that others get them. */
+  /** The fraction of existing connections to close, so that they reconnect to other threads. */
   #spread = { share: 0, time: 0 }
   #answers = 0
-  /** Requests that were read without node:http and are not answered yet. */
+  /** In-flight requests on the fast path. */
   readonly due: Due = { requests: 0, writes: 0 }
 
-  /** Requests that were answered without node:http. */
+  /** The number of requests served from the request cache. */
   get answers(): number {
     return this.#answers
   }
@@ -54,7 +54,7 @@ export class ShortWay {
     this.#options = options
   }
 
-  /** Takes the data of a connection that node:http has just taken over. */
+  /** Intercepts the data of a connection that node:http has just set up. */
   attach(socket: Socket, onAnswered?: OnAnswered): void {
     const [toParser, ...others] = socket.listeners('data')
     if (toParser === undefined || others.length > 0) return
@@ -62,12 +62,12 @@ export class ShortWay {
     this.#connections.set(socket, connection)
     socket.removeListener('data', toParser as (chunk: Buffer) => void)
     const read = (chunk: Buffer) => {
-      // node:http frees its parser with a connection that it ends, and knows nothing of bytes that wait here.
+      // node:http frees the parser of a connection that it closes, unaware of the bytes still queued here.
       if (socket.destroyed) return
       const bytes = connection.isAtStart ? knownText(chunk) : ''
       const known = bytes === '' ? undefined : this.#requests.get(bytes)
       const leaves = connection.mustClose || (connection.spreadAt < this.#spread.time && this.#leaves(connection))
-      // Who does not read gets no further answers into memory: node:http stops to read from there.
+      // Backpressure: a client that does not read takes the slow path, where node:http stops reading from it.
       if (!leaves && connection.isFree && !socket.writableNeedDrain) {
         if (known !== undefined && this.#options.answer(known, socket)) {
           this.#answers++
@@ -106,7 +106,7 @@ export class ShortWay {
     return this.#options.handle(exchange, known) ? exchange : undefined
   }
 
-  /** Has a share of the connections that are open end with their next answer. */
+  /** Closes a fraction of the open connections after their next response. */
   spread(share: number): void {
     this.#spread = { share, time: this.#spread.time + 1 }
   }
@@ -121,24 +121,24 @@ export class ShortWay {
     return this.#options.random.float() < this.#spread.share
   }
 
-  /** Tells that node:http has read a request's head. @returns how it was answered before, if it is known */
+  /** Signals that node:http has parsed a request's head. @returns the request's cache entry, if any */
   arrived(request: IncomingMessage, response: ServerResponse): KnownRequest | undefined {
     return this.#read?.arrived(request, response)
   }
 
-  /** Tells how the request that has just arrived is answered, so that the next one like it takes the short way. */
+  /** Records how the current request was served, so that an identical request can take the fast path. */
   answered(response: ServerResponse, by: KnownRequest): void {
     this.#read?.answers(response, by)
   }
 }
 
 /**
- * Tracks request boundaries on a connection. node:http's parser decides whether a request is complete. It does not report whether the
- * chunk also held the start of another request, so bytes are counted as well. If the two ever disagree, the connection stays on the
- * slow path for good.
+ * Tracks request boundaries on a connection. node:http's parser decides whether a request is complete. It does not
+ * report whether the chunk also held the start of another request, so bytes are counted as well. If the two ever
+ * disagree, the connection stays on the slow path permanently.
  */
 class Connection {
-  /** Bytes of the last request that are still to come; NaN once it is not known any more where one ends. */
+  /** Bytes still expected of the current request; NaN once request boundaries are lost. */
   #missing = 0
   #arrived = 0
   #request: IncomingMessage | undefined
@@ -147,7 +147,7 @@ class Connection {
   #leaves = false
   readonly #onAnswered: OnAnswered | undefined
   answered: KnownRequest | undefined
-  /** The last time of spreading that it has heard of. */
+  /** The last rebalancing round that this connection has been considered for. */
   spreadAt: number
   mustClose = false
 
@@ -161,12 +161,12 @@ class Connection {
     return this.#missing === 0
   }
 
-  /** Whether all that came before is answered, too. */
+  /** Whether, in addition, all earlier requests have been served. */
   get isFree(): boolean {
     return this.isAtStart && this.#response?.writableFinished === true
   }
 
-  /** Whether the last bytes were one whole request. */
+  /** Whether the last chunk was exactly one complete request. */
   get tookOne(): boolean {
     return this.#arrived === 1 && this.#missing === 0
   }
@@ -204,23 +204,23 @@ class Connection {
     else if (this.#missing === 0) this.#missing = this.#left(chunk)
     // `headers` can omit a header that the parser obeys: some versions of Node drop all after the 1,000th.
     if (this.#missing < 0 || (this.#missing === 0) !== this.#request?.complete) this.#missing = Number.NaN
-    // A request may be answered before its body has come.
+    // A response may be sent before the request's body has arrived.
     if (isBody && this.isFree) this.#onAnswered?.(undefined)
   }
 
-  /** What is still to come of the request that begins with `chunk`. */
+  /** Returns the bytes still expected of the request that starts with `chunk`. */
   #left(chunk: Buffer): number {
     const { headers } = this.#request ?? {}
     if (this.#arrived !== 1 || headers === undefined || headers['transfer-encoding'] !== undefined) return Number.NaN
-    // Empty lines before a request, which node:http skips, may look like the end of its head.
+    // node:http skips empty lines before a request, and they could be mistaken for the end of its head.
     if ((chunk[0] ?? 0) <= SPACE) return Number.NaN
     return chunk.indexOf(HEAD_END) + HEAD_END.length + Number(headers['content-length'] ?? 0) - chunk.length
   }
 }
 
 /**
- * Has node:http end a connection only while `isOthers` is not true: it knows of no request that it has not read, and who has
- * passed a connection on answers on it, too, and times it while nothing is asked.
+ * Suppresses node:http's idle timeout while `isOthers` returns true. node:http is unaware of fast-path requests, and a
+ * worker thread that forwards a connection also serves requests on it and enforces the idle timeout itself.
  */
 function timeIdleOnly(socket: Socket, isOthers: () => boolean): void {
   const [onTimeout] = socket.listeners('timeout')

@@ -1,25 +1,26 @@
 /**
- * Whose turn it is on a connection: one request at a time, so that answers come in the order of the questions. What a client sends
- * before its answer waits here, unread.
+ * Per-connection request queue: one request runs at a time, so that responses are sent in request order. Pipelined
+ * bytes wait here unparsed.
  *
- * While writes are under way, further ones wait until all connections are read from. One right after the other they cost a
- * tenth less: the kernel's code does not push theirs out of the processor's caches in between. A write that is alone does not wait.
+ * While writes are in flight, further writes are batched until all connections have been polled. Running them back to
+ * back is 10% cheaper, because kernel code does not evict their code from the CPU caches in between. A lone write is
+ * not delayed.
  */
 import type { Socket } from 'node:net'
 import type { DirectExchange } from './direct.ts'
 import { endOf } from './held-end.ts'
 
-/** No more is taken from a connection that has sent so much before its answer. */
+/** Backpressure threshold: reading pauses when a connection has queued this many bytes. */
 const MAX_HELD_BYTES = 64 * 1024
 
-/** Requests whose answers are due, over all connections. */
+/** Counts of in-flight requests, across all connections. */
 export interface Due {
   requests: number
-  /** Those that change something. */
+  /** The subset that are writes. */
   writes: number
 }
 
-/** Has writes go on one right after the other, once all connections are read from that have something. */
+/** Batches writes and runs them back to back once all readable connections have been polled. */
 export class Gathering {
   #waiting: (() => void)[] = []
 
@@ -34,7 +35,7 @@ export class Gathering {
     try {
       while (begun < waiting.length) waiting[begun++]?.()
     } finally {
-      // The process outlives what one connection throws, so the others must not be left waiting.
+      // The process survives an exception from one connection, so the others must not be left waiting.
       for (const goOn of waiting.slice(begun)) this.add(goOn)
     }
   }
@@ -43,9 +44,9 @@ export class Gathering {
 export interface TurnsOptions {
   readonly due: Due
   readonly gathering: Gathering
-  /** Takes what comes while no answer is due. */
+  /** Receives data while no request is in flight. */
   readonly read: (chunk: Buffer) => void
-  /** Whether these bytes begin a write, on a connection that has all its answers. */
+  /** Returns whether these bytes start a write on a connection with no request in flight. */
   readonly beginsWrite: (chunk: Buffer) => boolean
 }
 
@@ -54,7 +55,7 @@ export class Turns {
   readonly #due: Due
   readonly #read: (chunk: Buffer) => void
   #current: DirectExchange | undefined
-  /** Whether what is held begins with a write that waits for those of other connections. */
+  /** Whether the queued data start with a write that is waiting for its batch. */
   #isPutOff = false
   #held: Buffer[] = []
   #heldBytes = 0
@@ -78,7 +79,7 @@ export class Turns {
     return this.#isPutOff || this.#current?.isDue === true
   }
 
-  /** Gives a request its turn until it is answered. @param onFree - called then, unless more has come meanwhile */
+  /** Makes a request the current one until it is served. @param onFree - called then, unless more data have arrived */
   take(exchange: DirectExchange, onFree: () => void): void {
     if (exchange.isAnswered) {
       onFree()
@@ -92,14 +93,15 @@ export class Turns {
         onFree()
         return
       }
-      // Who brings the answer may be in the middle of something that the next request is not to see, or to repeat.
+      // The code that delivers the response may be in the middle of a change that the next request must not observe or
+      // re-enter.
       process.nextTick(() => {
         if (this.#end() !== undefined) this.#readHeld()
       })
     }
   }
 
-  /** @returns whose turn it was, unless the connection has closed */
+  /** @returns the finished request, unless the connection has closed */
   #end(): DirectExchange | undefined {
     const current = this.#current
     this.#current = undefined
@@ -122,7 +124,7 @@ export class Turns {
     this.#isPutOff = true
     this.#count(true, 1)
     this.#hold(chunk)
-    // With TLS or a Unix socket the client's end may come in the same turn.
+    // With TLS or a Unix socket, the client's half-close may arrive in the same tick.
     endOf(this.#socket).hold()
   }
 
@@ -130,7 +132,8 @@ export class Turns {
     this.#isPutOff = false
     this.#count(true, -1)
     const end = endOf(this.#socket)
-    // An answer that needs no store is written before the end, which has come, or may wait behind what was not taken.
+    // Write a response that needs no store access before handling the half-close, which has arrived or may be queued
+    // behind unread data.
     if (this.#socket.readableEnded || this.#socket.isPaused()) setImmediate(() => end.release())
     else end.release()
     this.#readHeld()
@@ -142,7 +145,7 @@ export class Turns {
     if (first === undefined) return
     this.#held = []
     this.#heldBytes = 0
-    // Before it is read, because whoever reads it may pause again.
+    // Resume before reading, because the reader may pause the socket again.
     if (this.#socket.isPaused()) this.#socket.resume()
     this.#read(held.length === 1 ? first : Buffer.concat(held))
   }

@@ -1,12 +1,14 @@
 /**
- * Reads a request that has come whole and is as plain as nearly all are, in a fraction of the time that node:http takes.
+ * Fast-path HTTP parser for simple requests that arrive in one piece, as nearly all do. It takes a fraction of
+ * node:http's time.
  *
- * What is read here, node:http would read alike, to the same last byte (whole-request.test.ts compares them). All that is
- * rare, or that programs are known to disagree about, is left to it: chunked bodies, folded lines, headers that come twice.
+ * Any request that it accepts is parsed identically by node:http, down to the last byte (whole-request.test.ts compares
+ * them). Anything rare or known to be ambiguous between parsers is left to node:http: chunked bodies, folded lines and
+ * duplicate headers.
  */
 import { MAX_UNASKED_BODY_BYTES } from './incoming.ts'
 
-/** The longest head that is read here. */
+/** Maximum size of a request head that this parser accepts. */
 export const MAX_WHOLE_HEAD_BYTES = 4_096
 const MAX_WHOLE_BYTES = MAX_WHOLE_HEAD_BYTES + MAX_UNASKED_BODY_BYTES
 
@@ -15,7 +17,7 @@ const HEAD =
 const LENGTH = /^(?:0|[1-9]\d{0,8})$/
 const LINE_END = '\r\n'
 
-/** Headers that say where a request ends or what follows it, and those that node:http gives as a list or not at all. */
+/** Headers that affect framing or the connection's protocol, and headers that node:http returns as a list or drops. */
 const NOT_FOR_HERE: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'trailer',
@@ -31,15 +33,17 @@ const NOT_FOR_HERE: ReadonlySet<string> = new Set([
 export interface WholeRequest {
   readonly method: string
   readonly target: string
-  /** By their names in small letters. */
+  /** Keyed by lower-case name. */
   readonly headers: ReadonlyMap<string, string>
   readonly body: Buffer
 }
 
 /**
- * @param chunk - all that has come on a connection since the request before
- * @param maxHeadBytes - longer heads are not read here
- * @returns undefined where node:http is to read it
+ * Parses a complete request.
+ *
+ * @param chunk - all bytes received on the connection since the previous request
+ * @param maxHeadBytes - longer heads are left to node:http
+ * @returns undefined if node:http must parse the request
  */
 export function readWhole(chunk: Buffer, maxHeadBytes = MAX_WHOLE_HEAD_BYTES): WholeRequest | undefined {
   if (chunk.length > MAX_WHOLE_BYTES) return undefined
@@ -53,12 +57,12 @@ export function readWhole(chunk: Buffer, maxHeadBytes = MAX_WHOLE_HEAD_BYTES): W
   if (connection !== undefined && connection.toLowerCase() !== 'keep-alive') return undefined
   const length = headers.get('content-length') ?? '0'
   if (!LENGTH.test(length) || bodyAt + Number(length) !== chunk.length) return undefined
-  // Before more is taken, somebody has to be asked.
+  // A larger body needs an ACL check before it is read.
   if (Number(length) > MAX_UNASKED_BODY_BYTES) return undefined
   return { method, target, headers, body: chunk.subarray(bodyAt) }
 }
 
-/** @returns undefined where one of them is not for here */
+/** @returns undefined if any header requires the slow path */
 function readHeaders(text: string, from: number, end: number): Map<string, string> | undefined {
   const headers = new Map<string, string>()
   for (let at = from; at < end; ) {

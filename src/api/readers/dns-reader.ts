@@ -1,5 +1,6 @@
 /**
- * DNS over UDP in a reader: questions are answered here where the main thread has lent the answer, by it where not.
+ * DNS over UDP in a worker thread: serves the answers that the main thread has published, and forwards other queries to
+ * it.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
@@ -12,10 +13,10 @@ const MAX_QUESTION_BYTES = 320
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 /** Approximate size of a cache entry, and of each of its buffers, without their contents. */
 const OBJECT_BYTES = 192
-/** Orders kept of an answer that has many, and how often they are used before one is made anew. */
+/** Record orders cached per load-balanced answer, and the number of hits after which one is regenerated. */
 const ORDERS = 8
 const RENEW_EVERY = 64
-/** Questions that the main thread has not answered yet. What is beyond is dropped, as by a full socket. */
+/** Maximum queries pending in the main thread. Further queries are dropped, as by a full socket buffer. */
 const MAX_ASKED = 4096
 
 const bytesOf = (order: Buffer | undefined): number => (order === undefined ? 0 : OBJECT_BYTES + order.length)
@@ -31,7 +32,7 @@ interface KeptAnswer {
   readonly orders: Buffer[]
   readonly most: number
   uses: number
-  /** Orders that the main thread has sent. */
+  /** The number of orders received from the main thread. */
   made: number
 }
 
@@ -110,10 +111,10 @@ export class DnsReader {
   }
 
   #receive(socket: Socket, host: string, message: Buffer, from: RemoteInfo): void {
-    // Who names no port wants no answer (RFC 768), and the runtime throws where one is sent.
+    // Source port 0 means that no reply is expected (RFC 768), and Node.js throws when sending to it.
     if (from.port === 0 || this.#answer(socket, message, from) || this.#asked.size >= MAX_ASKED) return
     const id = ++this.#lastId
-    // Of one that is too long the main thread needs no more to see that.
+    // One extra byte is enough for the main thread to detect an oversized query.
     const question = message.subarray(0, MAX_QUERY_BYTES + 1)
     this.#asked.set(id, { socket, from, message: Buffer.from(question) })
     this.#post({
@@ -132,7 +133,7 @@ export class DnsReader {
     if (known === undefined || !this.#marks.holds(known.loan)) return false
     const use = known.uses++
     const answer = known.orders[use % known.most]
-    // Also where there is only one order: the answer may hold the serial of the zone, which moves on.
+    // Regenerate even a single order, because the answer may contain the zone's SOA serial, which advances.
     if (answer === undefined || use % RENEW_EVERY === RENEW_EVERY - 1) return false
     this.#marks.used(known.loan)
     send({ socket, from, message }, Buffer.from(answer))
@@ -140,11 +141,11 @@ export class DnsReader {
   }
 }
 
-/** Sends an answer under the ID of its question. */
+/** Sends an answer with the ID of its query. */
 function send({ socket, from, message }: Asked, answer: Buffer): void {
   answer[0] = message[0] ?? 0
   answer[1] = message[1] ?? 0
-  // The port may be closed by the time that an answer comes, and then there is no way to send it.
+  // The socket may be closed by the time the answer arrives, in which case the answer is dropped.
   try {
     socket.send(answer, from.port, from.address, () => {})
   } catch {}

@@ -1,5 +1,5 @@
 /**
- * Servers whose ports readers share, and connections that are a reader's.
+ * Test fixture: servers with worker threads, and connections that a worker thread accepted.
  */
 import { existsSync, mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -19,7 +19,7 @@ interface SharedServersOptions extends Partial<HttpApiOptions> {
   readonly tls?: HttpsOptions
   readonly directory?: string
   readonly fileLimit?: number
-  /** Another address that has the same HTTP port. */
+  /** A second address to listen on with the same HTTP port. */
   readonly secondHost?: string
 }
 
@@ -58,7 +58,10 @@ async function serveWithReaders(
   return { port, dnsPort, directory, endpoints, readers, http, close }
 }
 
-/** @returns starts a server with readers; all end after the tests of the file, of which this is called once */
+/**
+ * Call once per test file. @returns a function that starts a server with worker threads; all are closed after the
+ * file's tests
+ */
 export function serversWithReaders() {
   let federation: TwoDatacenters
   const ends: (() => Promise<unknown>)[] = []
@@ -76,7 +79,10 @@ export function serversWithReaders() {
   }
 }
 
-/** Opens connections until a reader has one. @returns it, after its first answer */
+/**
+ * Opens connections until a worker thread accepts one. @returns that connection, after the worker has served its first
+ * response
+ */
 export async function openAtReader(port: number, readers: Readers, request: string) {
   for (;;) {
     const connection = await open(port)

@@ -1,8 +1,9 @@
 /**
- * HTTP in a reader: connections whose requests are answered here where the main thread has lent the answer, by it where not.
+ * HTTP in a worker thread: serves the responses that the main thread has published, and forwards other requests to it.
  *
- * Nothing of HTTP is read here. A request is known by its bytes; those of any other go to the main thread, whose limits and
- * timeouts hold for all connections. It tells when all that a connection has asked is answered: what comes next is a new request.
+ * The worker does not parse HTTP. It recognizes cached requests by their bytes and forwards all other bytes to the main
+ * thread, whose limits and timeouts apply to all connections. The main thread reports when it has served all of a
+ * connection's requests, which marks the next request boundary.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
@@ -25,14 +26,14 @@ import {
 
 /** Approximate size of a cache entry without its strings. */
 const ENTRY_BYTES = 384
-/** After this time the main thread is asked anew, whose word on a token may have an end that nothing announces. */
+/** Cache TTL. It is needed because a token can expire in the main thread without an invalidation. */
 const MAX_LENT_MS = 60_000
 /** Bytes of forwarded requests after which their buffers are collected. */
 const COLLECT_AFTER_BYTES = 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
 interface KeptAnswer extends Pick<LentAnswer, 'loan' | 'head'> {
-  /** A view of shared memory, valid only while the loan holds or is pinned. */
+  /** A view of shared memory, valid only while the entry is current or pinned. */
   readonly body: Buffer
   readonly untilMs: number
 }
@@ -68,13 +69,13 @@ export class HttpReader {
     if (tls === undefined) {
       return createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket, port))
     }
-    // The main thread hears of a connection once it is secure.
+    // The main thread learns of a connection only after its TLS handshake.
     const timeoutMs = this.#options.handshakeTimeoutMs
     const handshakes = new PendingConnections({ clock: this.#clock, timeoutMs, onRefused: () => {} })
     const options = { ...tls, ALPNProtocols: ['http/1.1'], noDelay: true, handshakeTimeout: timeoutMs }
     const server = createTlsServer(options, (socket) => {
       handshakes.known(socket)
-      // A client may end its half before the answer has come from the main thread.
+      // A client may half-close before the main thread has responded.
       socket.allowHalfOpen = true
       this.#accept(socket, port)
     })
@@ -95,7 +96,7 @@ export class HttpReader {
     this.#bound()
   }
 
-  /** Resolves once all connections are closed, which the main thread has done at its end. */
+  /** Resolves once all connections are closed, which the main thread does at shutdown. */
   async finish(): Promise<void> {
     await Promise.all([...this.#connections.values()].map(({ closed }) => closed))
   }
@@ -106,7 +107,7 @@ export class HttpReader {
     if (request !== undefined && message.lent !== undefined) this.#keep(request, message.lent)
   }
 
-  /** Writes the answer to a request where it is known. */
+  /** Writes the cached response to a request. Returns false on a miss. */
   answer(request: string, socket: Socket): boolean {
     const known = this.#answers.get(request)
     if (known === undefined) return false
@@ -179,22 +180,25 @@ interface ConnectionOptions {
   /** Bytes that were already written to the main thread. */
   readonly sent: number
   readonly onForwarded: (bytes: number) => void
-  /** How long the client may leave an answer unread. */
+  /** How long the client may leave a response unread. */
   readonly unreadTimeoutMs: number
 }
 
-/** A connection of a client, and the one to the main thread that takes what is not answered here. */
+/** A client connection, paired with the connection to the main thread that receives its cache misses. */
 class ClientConnection {
   readonly #socket: Socket
   readonly #main: Socket
   readonly #unreadTimeoutMs: number
   readonly #onForwarded: (bytes: number) => void
-  /** Bytes passed on in each direction. */
+  /** Bytes forwarded in each direction. */
   #sent: number
   #received = 0
-  /** What the main thread had read and written when all was answered. It has to see a first request: limits are asked then. */
+  /**
+   * The main thread's byte counts when it last had served all requests. It must see the first request, to check the
+   * connection limits.
+   */
   #settled: { readonly read: number; readonly written: number }
-  /** All that was asked since, where that came at once. */
+  /** The bytes received since then, if they arrived in one chunk. */
   #asked = ''
 
   constructor(
@@ -227,7 +231,7 @@ class ClientConnection {
     if (socket.readableEnded) this.#main.end()
     else socket.on('end', () => this.#main.end())
     socket.on('close', () => this.#main.destroy())
-    // The main thread ends no connection in one direction alone.
+    // The main thread never half-closes a connection.
     this.#main.on('close', () => {
       socket.setTimeout(unreadTimeoutMs)
       socket.destroySoon()
@@ -235,7 +239,7 @@ class ClientConnection {
     socket.on('timeout', () => socket.destroy())
   }
 
-  /** Passes on what the main thread has written. */
+  /** Forwards the main thread's output to the client. */
   receive(text: string): void {
     this.#received += text.length
     if (this.#socket.write(text, 'latin1')) return
@@ -252,12 +256,12 @@ class ClientConnection {
     return this.#sent === this.#settled.read
   }
 
-  /** Whether all is answered that was asked, too, and the client reads it. */
+  /** Whether, in addition, all earlier requests have been served and the client is reading. */
   get #isFree(): boolean {
     return this.#isAtStart && this.#received === this.#settled.written && !this.#socket.writableNeedDrain
   }
 
-  /** @returns the last request, where it came alone and no other has come since */
+  /** @returns the last request, if it arrived alone and no other has arrived since */
   answered({ read, written }: { readonly read: number; readonly written: number }): string | undefined {
     if (read !== this.#sent) return undefined
     this.#settled = { read, written }
@@ -266,7 +270,7 @@ class ClientConnection {
     return end !== -1 && end + HEAD_END.length === this.#asked.length ? this.#asked : undefined
   }
 
-  /** Gives the client time to read, or to ask something. How long an answer may take is for the main thread to say. */
+  /** Sets the unread-response or idle timeout. Timeouts for pending requests are enforced by the main thread. */
   #setTimeout(): void {
     const idleMs = this.#isAtStart ? KEEP_ALIVE_TIMEOUT_MS : 0
     const timeoutMs = this.#socket.writableNeedDrain ? this.#unreadTimeoutMs : idleMs

@@ -1,25 +1,26 @@
 /**
- * The main thread's list of the answers that readers may give, each until something that it was made from changes.
+ * The shared response cache: the main thread's index of the responses that worker threads may serve until they are
+ * invalidated.
  */
 import { type Loan, MAX_LOANS, type Marks } from './marks.ts'
 import { SharedBodies } from './shared-bodies.ts'
 
 const NO_BODY = Buffer.alloc(0)
-/** Least bytes of bodies that may be evicted to make room for a new one. */
+/** Lower bound of the eviction budget, in body bytes, for making room for a new body. */
 const EVICTION_BYTES = 64 * 1024
 
 export interface Lendable {
-  /** Tells loans apart: one that is lent is lent again under the same slot. */
+  /** Identity key. Publishing the same response again reuses its slot. */
   readonly answer: object
-  /** Stored in shared memory for the duration of the loan. */
+  /** Stored in shared memory for the lifetime of the entry. */
   readonly body?: Buffer
-  /** Calls back once the answer may not be given any more. @returns cancels */
+  /** Calls back when the response is invalidated. @returns a function that cancels the subscription */
   readonly onOutdated: (callback: () => void) => () => void
-  /** Gets how often readers gave it, from time to time. */
+  /** Called periodically with the number of times that worker threads served the response. */
   readonly used: (times: number) => void
 }
 
-/** A loan and the offset of its body in shared memory. */
+/** An entry's handle and the offset of its body in shared memory. */
 export interface StoredLoan {
   readonly loan: Loan
   readonly offset: number
@@ -35,15 +36,15 @@ export class Loans {
   readonly #isPinned: (loan: Loan) => boolean
   readonly bodies: SharedBodies
   readonly #free: number[] = []
-  /** The first slot that was never taken. */
+  /** The first slot that has never been used. */
   #next = 0
-  /** In the order in which they were lent. */
+  /** In insertion order. */
   readonly #lent = new Map<object, Lent>()
-  /** Ended loans whose body a reader is still sending. They keep their slot and their memory. */
+  /** Invalidated entries whose body a worker is still sending. They keep their slot and their memory. */
   readonly #pinned: Lent[] = []
   #uses = 0
 
-  /** @param isPinned - whether any reader is sending the loan's body */
+  /** @param isPinned - returns whether any worker is sending the entry's body */
   constructor(marks: Marks, isPinned: (loan: Loan) => boolean, bodies = new SharedBodies()) {
     this.#marks = marks
     this.#isPinned = isPinned
@@ -54,12 +55,15 @@ export class Loans {
     return this.#lent.size
   }
 
-  /** How many answers readers have given, as far as it was counted. */
+  /** The number of responses that workers have served, as of the last count. */
   get uses(): number {
     return this.#uses
   }
 
-  /** Evicts the oldest loans if needed. @returns undefined if there is no room even then; the main thread serves the answer */
+  /**
+   * Publishes a response, evicting the oldest entries if needed. @returns undefined if there is still no room; the main
+   * thread then serves it
+   */
   lend({ answer, body = NO_BODY, onOutdated, used }: Lendable): StoredLoan | undefined {
     const known = this.#lent.get(answer)
     if (known !== undefined) return known
@@ -72,7 +76,7 @@ export class Loans {
     return lent
   }
 
-  /** Ends all, because who may have which answer has changed. */
+  /** Invalidates all entries, for a change that affects which client may get which response. */
   endAll(): void {
     for (const answer of [...this.#lent.keys()]) this.#end(answer)
   }
@@ -81,7 +85,7 @@ export class Loans {
     for (const lent of this.#lent.values()) this.#count(lent)
   }
 
-  /** Frees the ended loans that readers have finished sending. */
+  /** Frees the invalidated entries that workers have finished sending. */
   reclaim(): void {
     for (const lent of this.#pinned.splice(0)) this.#release(lent)
   }
@@ -91,7 +95,8 @@ export class Loans {
   }
 
   #store(body: Buffer): number | undefined {
-    // Bounded, or a large body that never fits between pinned ones would empty the cache with every request.
+    // Eviction is bounded, or a large body that never fits between pinned bodies would empty the cache on every
+    // request.
     let evictable = Math.max(EVICTION_BYTES, 2 * body.length)
     for (;;) {
       const offset = this.bodies.acquire(body)
@@ -100,7 +105,7 @@ export class Loans {
     }
   }
 
-  /** @returns the length of its body */
+  /** @returns the length of the evicted body */
   #endOldest(): number {
     const [oldest] = this.#lent
     if (oldest !== undefined) this.#end(oldest[0])
@@ -117,7 +122,7 @@ export class Loans {
     this.#release(lent)
   }
 
-  /** Only after the mark has changed: see `Pins`. */
+  /** Call only after the generation has changed: see `Pins`. */
   #release(lent: Lent): void {
     if (this.#isPinned(lent.loan)) {
       this.#pinned.push(lent)

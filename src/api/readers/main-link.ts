@@ -1,18 +1,19 @@
 /**
- * Connects a reader to the main thread, once for each client connection.
+ * Connects a worker thread to the main thread, once for each client connection.
  *
- * The main thread acknowledges each connection before the reader forwards a byte of the client, so a failed attempt can be repeated. The
- * acknowledgement is needed because libuv accepts and closes connections silently when the process is out of file descriptors. It is a
- * secret because another user could recreate a socket that was removed from the temporary directory.
+ * The main thread acknowledges each connection before the worker forwards any client data, so a failed attempt can be
+ * retried. The acknowledgement is needed because libuv silently accepts and closes connections when the process is out
+ * of file descriptors. It is a secret because another user could recreate a socket that was removed from the temporary
+ * directory.
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, codeOf } from '#base'
 import type { FromReader, MainSocket } from './messages.ts'
 
 const RETRY_MS = 100
-/** Most client connections that wait for another attempt. */
+/** Maximum client connections waiting for a retry. */
 const MAX_WAITING = 16_384
-/** How long attempts may fail, unless the main thread is merely busy. */
+/** How long to keep retrying. A main thread that is merely busy does not count as failing. */
 export const GIVE_UP_MS = 5_000
 const READ_BYTES = 64 * 1024
 const UNAVAILABLE_TEXT = 'the server cannot accept the connection now; try again\n'
@@ -20,7 +21,7 @@ const UNAVAILABLE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plai
 /** How long a rejected client has to read that response. */
 const LINGER_MS = 1_000
 
-/** Takes an acknowledged connection. @returns the receiver of all that the main thread writes to it, as latin1 text */
+/** Called with an acknowledged connection. @returns the receiver of the main thread's output, as latin1 text */
 export type OnLinked = (main: Socket) => (text: string) => void
 
 interface Attempt {
@@ -34,8 +35,8 @@ export class MainLink {
   readonly #clock: Clock
   readonly #post: (message: FromReader) => void
   /**
-   * Read into by all connections and passed on as strings, which count towards the heap's limits. Buffers do not: tens of megabytes of
-   * them would pile up in each thread between two collections.
+   * Read buffer shared by all connections. Data are passed on as strings, which count towards the heap limits. Buffers
+   * do not, so tens of megabytes of them would pile up in each thread between garbage collections.
    */
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
   #waiting = 0
@@ -48,7 +49,9 @@ export class MainLink {
     this.#post = post
   }
 
-  /** Calls `onLinked` once the main thread has the connection. If that fails for good, the client gets status 503. */
+  /**
+   * Calls `onLinked` once the main thread has accepted the connection. If all retries fail, the client gets status 503.
+   */
   open(client: Socket, introduction: string, onLinked: OnLinked): void {
     this.#try({ client, introduction, onLinked })
   }

@@ -1,19 +1,20 @@
 /**
- * The memory that the main thread shares with readers: which of the answers that it lent them still hold.
+ * Generation counters in shared memory, through which the main thread invalidates the cached responses of worker
+ * threads.
  *
- * An answer is lent under a slot and the mark that the slot has then. Once it does not hold any more the slot gets another mark,
- * before anybody is told of the change: so no reader gives an old answer to who knows of the new one.
+ * A response is published with a slot and that slot's current generation. Invalidation increments the generation before
+ * any client is told of the change, so a worker never serves a stale response to a client that has seen the new one.
  */
 
 import type { Clock } from '#base'
 
-/** Answers that are lent at one time. */
+/** Maximum entries in the shared cache. */
 export const MAX_LOANS = 16_384
 
-/** A reader answers nothing from memory that was last known to be current longer ago than this: the main thread decides. */
+/** Maximum staleness at which a worker serves from its cache. Beyond it, requests go to the main thread. */
 export const MAX_AGE_MS = 2_000
 
-/** An answer's place in the shared memory, as long as the slot has this mark. */
+/** Refers to a shared cache entry. It is valid while the slot has this generation. */
 export interface Loan {
   readonly slot: number
   readonly mark: number
@@ -21,7 +22,7 @@ export interface Loan {
 
 export class Marks {
   readonly buffer: SharedArrayBuffer
-  /** When memory was last known to be current, by the wall clock. */
+  /** The wall-clock time at which the state was last known to be current. */
   readonly #current: Float64Array
   readonly #marks: Int32Array
   readonly #uses: Int32Array
@@ -33,12 +34,12 @@ export class Marks {
     this.#uses = new Int32Array(buffer, 8 + 4 * MAX_LOANS, MAX_LOANS)
   }
 
-  /** How old the data of all answers may be at most. */
+  /** Returns an upper bound on the staleness of all cached responses. */
   ageMs(clock: Clock): number {
     return Math.max(0, clock.wallMs() - (this.#current[0] ?? 0))
   }
 
-  /** @param ageMs - the age at this moment: 0 where memory is always current, +∞ where no loan may be used */
+  /** @param ageMs - the current staleness: 0 if the state is always current, +∞ to disable all cached responses */
   setAge(ageMs: number, clock: Clock): void {
     this.#current[0] = ageMs === 0 ? Number.POSITIVE_INFINITY : clock.wallMs() - ageMs
   }
@@ -55,22 +56,22 @@ export class Marks {
     Atomics.add(this.#marks, slot, 1)
   }
 
-  /** Counts an answer that a reader gave. */
+  /** Counts a response that a worker served. */
   used({ slot }: Loan): void {
     Atomics.add(this.#uses, slot, 1)
   }
 
-  /** How often an answer was given since the last time that this was asked. */
+  /** Returns an entry's hit count and resets it. */
   takeUses({ slot }: Loan): number {
     return Atomics.exchange(this.#uses, slot, 0)
   }
 }
 
 /**
- * The bodies that one reader is sending, by slot. The main thread does not reuse their memory.
+ * The bodies that one worker is sending, by slot. The main thread does not reuse their memory.
  *
- * The reader pins and then checks the mark; the main thread changes the mark and then checks the pins. So one of them always sees the
- * other. Each reader has its own pins, which disappear with it if it dies.
+ * The worker pins and then checks the generation; the main thread increments the generation and then checks the pins.
+ * At least one of them therefore sees the other's write. Each worker has its own pins, which disappear if it dies.
  */
 export class Pins {
   readonly buffer: SharedArrayBuffer

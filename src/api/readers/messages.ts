@@ -1,20 +1,21 @@
 /**
- * What the main thread and a reader tell each other. Bytes of connections go another way: through a socket that both have open.
+ * The control messages between the main thread and a worker thread. Connection data travel separately, over a Unix
+ * socket.
  */
 import type { SharedAddress } from '../http/ports.ts'
 import type { Loan } from './marks.ts'
 
 export interface ReaderOptions {
-  /** By which the main thread knows it. */
+  /** The worker's ID in the main thread. */
   readonly id: number
-  /** The socket of the main thread that takes what a reader does not know. */
+  /** The main thread's socket, to which the worker forwards cache misses. */
   readonly socket: MainSocket
   readonly marks: SharedArrayBuffer
   readonly pins: SharedArrayBuffer
   readonly bodies: SharedArrayBuffer
-  /** How long a client may leave an answer unread. */
+  /** How long a client may leave a response unread. */
   readonly unreadTimeoutMs: number
-  /** How long a TLS handshake may take. */
+  /** The TLS handshake timeout. */
   readonly handshakeTimeoutMs: number
   readonly http: readonly SharedAddress[]
   readonly dns: readonly Address[]
@@ -26,7 +27,7 @@ export interface MainSocket {
   readonly secret: string
 }
 
-/** Memory for the cache entries of all readers together, which each gets an equal share of. HTTP bodies are stored apart. */
+/** Total memory for the workers' cache entries, divided equally between them. HTTP bodies are stored separately. */
 export const HTTP_CACHE_BYTES = 16 * 1024 * 1024
 export const DNS_CACHE_BYTES = 8 * 1024 * 1024
 
@@ -35,52 +36,58 @@ export interface Address {
   readonly port: number
 }
 
-/** An answer of the HTTP API that readers may give. */
+/** An HTTP response that workers may serve. */
 export interface LentAnswer {
   readonly loan: Loan
-  /** The status line and headers but the last ones, in two parts where the age of the data stands between them. */
+  /**
+   * The status line and headers, except Date and the connection headers. It has two parts if the staleness must be
+   * inserted between them.
+   */
   readonly head: readonly [string] | readonly [string, string]
-  /** Where the body is in shared memory, while the loan holds. */
+  /** The body's location in shared memory, while the entry is valid. */
   readonly offset: number
   readonly length: number
 }
 
-/** An answer of DNS that readers may give, for a question but its ID. */
+/** A DNS answer that workers may serve for any query that differs only in its ID. */
 export interface LentDatagram {
   readonly loan: Loan
-  /** Whether it is one of many orders, to be used in turn. */
+  /** Whether it is one of several record orders, to be served round-robin. */
   readonly isBalanced: boolean
 }
 
 export type ToReader =
-  /** All that a connection has asked so far is answered. */
+  /** All of a connection's requests so far have been served. */
   | {
       readonly kind: 'answered'
       readonly connection: number
       /** Bytes that the main thread has read from the connection, and written to it. */
       readonly read: number
       readonly written: number
-      /** The answer to the last request, where it may be given again. */
+      /** The response to the last request, if it is cacheable. */
       readonly lent: LentAnswer | undefined
     }
   | {
       readonly kind: 'datagram'
       readonly id: number
-      /** Undefined for what deserves no answer. */
+      /** Undefined if the message gets no response. */
       readonly answer: Uint8Array | undefined
       readonly lent: LentDatagram | undefined
     }
-  /** The certificates of HTTPS are others now. */
+  /** The HTTPS certificates have changed. */
   | { readonly kind: 'tls'; readonly http: readonly SharedAddress[] }
-  /** The number of readers that share the memory for caches. */
+  /** The number of workers that share the cache memory. */
   | { readonly kind: 'share'; readonly readers: number }
   /** The main thread has recreated its socket. */
   | { readonly kind: 'socket'; readonly socket: MainSocket }
-  /** Closes its ports, forwards all requests, and reports `drained` when its last connection has closed. */
+  /**
+   * Tells the worker to close its ports, forward all requests, and report `drained` when its last connection has
+   * closed.
+   */
   | { readonly kind: 'drain' }
-  /** Takes no connection any more. */
+  /** Tells the worker to stop accepting connections. */
   | { readonly kind: 'close' }
-  /** Gives clients what the main thread wrote before it closed their connections. */
+  /** Tells the worker to flush the main thread's last output to its clients. */
   | { readonly kind: 'finish' }
 
 export type FromReader =
@@ -98,13 +105,13 @@ export type FromReader =
     }
   /** Connecting to the main thread's socket with this secret has failed. */
   | { readonly kind: 'unreachable'; readonly code: string; readonly secret: string }
-  /** A client got status 503 because its connection could not be passed on. */
+  /** A client got status 503 because its connection could not be forwarded. */
   | { readonly kind: 'rejected'; readonly code: string }
   | { readonly kind: 'drained' }
-  /** It has taken what it was told last of `tls`, `close` or `finish`. */
+  /** Acknowledges the last `tls`, `close` or `finish` message. */
   | { readonly kind: 'done' }
 
-/** The first line of a connection that a reader passes on. */
+/** Returns the preamble line of a connection that a worker forwards. */
 export function introduction(reader: number, connection: number, server: Address, client: Address): string {
   return `${reader} ${connection} ${server.port} ${server.host} ${client.port} ${client.host}\n`
 }

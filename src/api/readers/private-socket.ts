@@ -1,6 +1,6 @@
 /**
- * The socket at which readers reach the main thread: in a directory that only this user may enter. One without a file is open to every
- * program in the network namespace, which could take all places in the line before it.
+ * The Unix socket through which worker threads reach the main thread, in a directory that only this user can access. An
+ * abstract socket would be open to every process in the network namespace, any of which could fill its accept queue.
  */
 import { mkdirSync, mkdtempSync, rmdirSync } from 'node:fs'
 import type { Server } from 'node:net'
@@ -12,20 +12,20 @@ const OWNER_ONLY = 0o700
 
 export interface PrivateSocket {
   readonly path: string
-  /** Removes the directory, once the server is closed, which removes the socket. */
+  /** Removes the directory. Call it after closing the server, which removes the socket. */
   remove(): void
 }
 
 /**
- * Resolves when `server` listens in a directory of its own under `parent`, or else under the temporary one: not every file system has
- * sockets, and their paths are short.
+ * Listens in a private directory under `parent`. Falls back to the temporary directory, because not every file system
+ * supports sockets and socket paths must be short.
  *
- * @throws SOCKET_FAILED; what the system says of the temporary directory
+ * @throws SOCKET_FAILED; system errors about the temporary directory
  */
 export async function listenPrivately(server: Server, parent: string): Promise<PrivateSocket> {
   try {
     const directory = join(parent, 'readers')
-    // What a server left that was killed is used again.
+    // Reuse the directory left by a server that was killed.
     mkdirSync(directory, { recursive: true, mode: OWNER_ONLY })
     return await listenIn(directory, server)
   } catch {
@@ -39,7 +39,7 @@ async function listenIn(directory: string, server: Server): Promise<PrivateSocke
     try {
       rmdirSync(directory)
     } catch {
-      // There is the socket of another server.
+      // The directory contains another server's socket.
     }
   }
   try {

@@ -1,5 +1,5 @@
 /**
- * A reader: a thread that shares the ports of HTTP and DNS with the main one, and gives the answers that it was lent.
+ * Entry point of a worker thread, which shares the HTTP and DNS ports with the main thread and serves cached responses.
  */
 import { type EventEmitter, once } from 'node:events'
 import type { Server } from 'node:net'
@@ -12,9 +12,9 @@ import { MainLink } from './main-link.ts'
 import { Marks } from './marks.ts'
 import { DNS_CACHE_BYTES, type FromReader, HTTP_CACHE_BYTES, type ReaderOptions, type ToReader } from './messages.ts'
 
-/** Most connections that wait to be taken, as when thousands of clients come back at once. */
+/** The listen backlog, sized for thousands of clients reconnecting at once. */
 const BACKLOG = 1024
-/** Most turns of the event loop that a draining reader waits for a port's queue to be empty. */
+/** Maximum event-loop ticks that a draining worker waits for a port's queue to empty. */
 const MAX_QUIET_TURNS = 4 * BACKLOG
 
 /** A TCP server or a UDP socket. */
@@ -42,7 +42,7 @@ async function run(options: ReaderOptions, post: (message: FromReader) => void):
   }
   // A server emits this after its last connection has closed.
   const closed = [...open].map((port) => new Promise((resolve) => port.once('close', resolve)))
-  // Starting leaves 3 MiB of garbage, which a thread with so small a heap would keep for good.
+  // Startup leaves 3 MiB of garbage, which a thread with such a small heap would never collect.
   ownHeap()?.collect()
   const share = (part: number) => {
     http.limit(HTTP_CACHE_BYTES * part)

@@ -1,5 +1,5 @@
 /**
- * One reader as the main thread has it: started, told things, and ended.
+ * The main thread's handle for one worker thread: starts it, sends it messages and terminates it.
  */
 import type { Socket } from 'node:net'
 import { Worker } from 'node:worker_threads'
@@ -7,22 +7,22 @@ import { type Logger, messageOf } from '#base'
 import { Pins } from './marks.ts'
 import type { FromReader, ReaderOptions, ToReader } from './messages.ts'
 
-/** The thread's objects are short-lived and few; without a limit the runtime sets aside several times as much. */
+/** The thread's objects are few and short-lived. Without a limit, V8 reserves several times as much. */
 const YOUNG_GENERATION_MB = 3
 
 export type AskedDatagram = FromReader & { readonly kind: 'datagram' }
-/** Messages that the reader's owner handles. */
+/** Messages that the worker's owner handles. */
 export type ReaderEvent = FromReader & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
 
 export class Reader {
   readonly pins = new Pins()
-  /** The main thread's ends of the connections that this reader has passed on. */
+  /** The main thread's sockets for the connections that this worker forwards. */
   readonly connections = new Set<Socket>()
   #isDraining = false
   readonly #worker: Worker
   readonly #started = Promise.withResolvers<void>()
   readonly #ended = Promise.withResolvers<void>()
-  /** Those who wait until it has done what it was told, in turn. */
+  /** Callbacks waiting for a `done` acknowledgement, in order. */
   readonly #waiting: (() => void)[] = []
 
   constructor(options: Omit<ReaderOptions, 'pins'>, log: Logger, onEvent: (event: ReaderEvent) => void) {
@@ -38,23 +38,23 @@ export class Reader {
       else if (message.kind === 'drained') void this.end()
       else if (message.kind !== 'failed') onEvent(message)
       else {
-        log.warn('a thread for reads reports a failure', { error: message.reason })
+        log.warn('a worker thread reported a failure', { error: message.reason })
         this.#started.reject(new Error(message.reason))
       }
     })
     this.#worker.on('error', (error) => {
-      log.error('a thread for reads has failed', { error: messageOf(error) })
+      log.error('a worker thread crashed', { error: messageOf(error) })
       this.#started.reject(error)
     })
     this.#worker.once('exit', () => {
-      this.#started.reject(new Error('it has ended'))
+      this.#started.reject(new Error('the thread exited'))
       this.#ended.resolve()
       for (const done of this.#waiting.splice(0)) done()
     })
     this.#started.promise.catch(() => {})
   }
 
-  /** Rejects where it cannot listen. */
+  /** Rejects if the worker cannot listen. */
   get started(): Promise<void> {
     return this.#started.promise
   }
@@ -67,7 +67,7 @@ export class Reader {
     return this.#isDraining
   }
 
-  /** Closes the reader's ports, and ends the thread after its last connection. */
+  /** Closes the worker's ports, and terminates the thread after its last connection closes. */
   drain(): void {
     this.#isDraining = true
     this.post({ kind: 'drain' })
@@ -77,7 +77,7 @@ export class Reader {
     this.#worker.postMessage(message)
   }
 
-  /** Tells it something and waits until it has done that, or is gone. */
+  /** Sends a message and waits until the worker acknowledges it or exits. */
   async tell(message: ToReader & { readonly kind: 'tls' | 'close' | 'finish' }): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#waiting.push(resolve)
@@ -85,7 +85,7 @@ export class Reader {
     await Promise.race([promise, this.ended])
   }
 
-  /** Ends the thread, and with it what connections it still has. */
+  /** Terminates the thread and any remaining connections. */
   async end(): Promise<void> {
     await this.#worker.terminate()
   }

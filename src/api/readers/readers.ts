@@ -1,5 +1,6 @@
 /**
- * The main thread's end of readers: it starts them, takes the connections that they pass on, and lends them answers.
+ * The worker thread pool (`performance.reader_threads`): starts the workers, accepts the connections that they forward,
+ * and publishes cached responses to them.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { type Clock, type Logger, messageOf, systemRandom, type Timer } from '#base'
@@ -13,19 +14,22 @@ import type { LentAnswer, MainSocket, ToReader } from './messages.ts'
 import { listenPrivately, type PrivateSocket } from './private-socket.ts'
 import { type AskedDatagram, Reader, type ReaderEvent } from './reader.ts'
 
-/** How often readers are told how old the data is, and what they have answered is counted. */
+/** How often the staleness is published to workers and their hit counts are collected. */
 const TELL_EVERY_MS = 250
-/** A longer answer would take the place of too many others. */
+/** A larger response would evict too many others. */
 const MAX_LENT_BODY_BYTES = 8 * 1024 * 1024
-/** How soon a reader that has died is replaced. */
+/** Delay before a dead worker is replaced. */
 const REPLACE_MS = 1_000
-/** How long clients have to take their last answers when the server ends. */
+/** How long clients have to read their last responses at shutdown. */
 const FINISH_MS = 500
-/** How long no reader is started after readers have failed. */
+/** Backoff before workers are started again after a failure. */
 const PAUSE_MS = 300_000
-/** The client's socket and both ends of the one between the threads. */
+/** The client's socket and both ends of the socket between the threads. */
 const FILES_PER_CONNECTION = 3
-/** Readers stop when their connections take this share of the limit of open files. At the limit libuv closes new ones silently. */
+/**
+ * Workers stop when their connections use this fraction of the open file limit. At the limit, libuv silently closes new
+ * connections.
+ */
 const FILE_SHARE = 0.5
 const SECRET_BYTES = 16
 /** Errors of connect() which mean that the socket's file is gone or is not ours. */
@@ -37,21 +41,24 @@ export interface ReadersOptions {
   readonly log: Logger
   readonly http: HttpServer
   readonly dns: DnsServer
-  /** Where readers pass connections on, while there are any. */
+  /** Directory for the socket through which workers forward connections. */
   readonly directory: string
   /** `limits.https_handshake_timeout`. */
   readonly handshakeTimeoutMs: number
-  /** The process's limit of open files. */
+  /** The process's open file limit. */
   readonly fileLimit?: number
   /** Whether a leader is known. */
   readonly contact: () => Pick<Contact, 'knownLeader'>
-  /** How old the data is at this moment: 0 only where nobody else changes it, as else it grows older while this thread is busy. */
+  /**
+   * Returns the current staleness. It must be 0 only if no other process changes the data, because otherwise the data
+   * age while this thread is busy.
+   */
   readonly staleMs: () => number
 }
 
 type OpenSocket = MainSocket & PrivateSocket & { readonly server: Server }
 
-/** Starts and ends readers, and gives them what they answer with. */
+/** Starts and stops worker threads, and publishes the responses that they serve. */
 export class Readers {
   readonly #options: ReadersOptions
   readonly #marks = new Marks()
@@ -75,22 +82,22 @@ export class Readers {
     http.onTlsRenewed(() => this.#tell({ kind: 'tls', http: http.sharedPorts }))
   }
 
-  /** Readers that accept connections. */
+  /** The number of workers that accept connections. */
   get count(): number {
     return this.#active.length
   }
 
-  /** Readers including those that are draining. */
+  /** The number of workers, including those that are draining. */
   get threads(): number {
     return this.#readers.size
   }
 
-  /** Resident memory of the bodies that readers share. */
+  /** Resident memory of the shared response bodies. */
   get sharedBytes(): number {
     return this.#loans?.bodies.touchedBytes ?? 0
   }
 
-  /** How many answers they have given. */
+  /** The number of responses that workers have served. */
   get answers(): number {
     this.#loans?.countUses()
     return this.#earlierUses + (this.#loans?.uses ?? 0)
@@ -100,7 +107,7 @@ export class Readers {
     return [...this.#readers.values()].filter(({ isDraining }) => !isDraining)
   }
 
-  /** Starts `count` more readers. Where they cannot start, the log says so: the others, and the main thread, answer all the same. */
+  /** Starts `count` more workers. A failure is logged, and the other workers and the main thread keep serving. */
   async start(count: number): Promise<void> {
     this.#scalings++
     const before = this.count
@@ -109,8 +116,8 @@ export class Readers {
   }
 
   /**
-   * Stops all readers without failing a request. Each of their connections closes after its next response, which announces that, or
-   * at the usual idle timeout. A thread ends after its last connection.
+   * Drains all workers without failing a request. Each connection closes after its next response, which carries
+   * `Connection: close`, or at the idle timeout. A thread exits after its last connection closes.
    */
   stop(): void {
     this.#scalings++
@@ -120,12 +127,15 @@ export class Readers {
     }
   }
 
-  /** Ends all loans, because what somebody without a token may see has changed. */
+  /** Invalidates all shared responses, because the permissions of requests without a token have changed. */
   endLoans(): void {
     this.#loans?.endAll()
   }
 
-  /** Has readers take no connection and answer nothing any more. What is open goes on until the HTTP server closes it. */
+  /**
+   * Stops the workers from accepting connections and serving from their caches. Open connections continue until the
+   * HTTP server closes them.
+   */
   async close(): Promise<void> {
     this.#isClosing = true
     this.#telling?.cancel()
@@ -169,7 +179,7 @@ export class Readers {
     this.#leave()
   }
 
-  /** Opens the socket for readers, in place of the current one. Connections that were passed on stay open. */
+  /** Opens the socket for workers, replacing the current one. Already forwarded connections stay open. */
   #listen(): Promise<void> {
     this.#listening ??= this.#openSocket().finally(() => {
       this.#listening = undefined
@@ -185,14 +195,18 @@ export class Readers {
     try {
       const file = await listenPrivately(server, directory)
       this.#socket = { ...file, secret, server }
-      server.on('error', (error) => log.warn('a thread for reads was not heard', { error: messageOf(error) }))
+      server.on('error', (error) =>
+        log.warn('failed to accept a connection from a worker thread', { error: messageOf(error) }),
+      )
       for (const reader of this.#readers.values()) reader.post({ kind: 'socket', socket: { path: file.path, secret } })
     } catch (thrown) {
-      this.#giveUp('cannot create the socket for reader threads', messageOf(thrown))
+      this.#giveUp('cannot create the socket for worker threads', messageOf(thrown))
     }
   }
 
-  /** Without readers the main thread accepts all connections, with one file descriptor each instead of three. */
+  /**
+   * Stops all workers. The main thread then accepts all connections, with one file descriptor each instead of three.
+   */
   #giveUp(problem: string, error: string): void {
     const { log, clock } = this.#options
     log.warn(`${problem}; the main thread serves all requests`, { error })
@@ -206,7 +220,7 @@ export class Readers {
     this.#socket = undefined
   }
 
-  /** Ends the threads once clients have their last answers, and with them what connections they still have. */
+  /** Terminates the threads, and any remaining connections, once clients have their last responses. */
   async end(): Promise<void> {
     const { promise: isOver, resolve } = Promise.withResolvers<void>()
     const timer = this.#options.clock.after(FINISH_MS, resolve)
@@ -240,7 +254,7 @@ export class Readers {
       })
       void reader.ended.then(() => reader.isDraining || this.#replace())
     } catch (thrown) {
-      log.warn('a thread for reads did not start', { error: messageOf(thrown) })
+      log.warn('failed to start a worker thread', { error: messageOf(thrown) })
       this.#pausedUntilMs = clock.nowMs() + PAUSE_MS
     }
   }
@@ -258,7 +272,7 @@ export class Readers {
       marks: this.#marks.buffer,
       bodies: loans.bodies.buffer,
       unreadTimeoutMs: http.limits.unreadTimeoutMs,
-      // Without a time of its own a handshake has that of the first request, as in this thread.
+      // Without its own timeout, a handshake gets the first request's timeout, as in the main thread.
       handshakeTimeoutMs: handshakeTimeoutMs || http.limits.headersTimeoutMs,
       http: http.sharedPorts,
       dns: dns.sharedPorts,
@@ -271,18 +285,18 @@ export class Readers {
     const { log } = this.#options
     if (event.kind === 'datagram') void this.#answerDatagram(reader, event)
     else if (event.kind === 'rejected') {
-      log.warn('a reader thread rejected a connection with status 503', { error: event.code })
+      log.warn('a worker thread rejected a connection with status 503', { error: event.code })
     } else if (this.#isClosing || event.secret !== this.#socket?.secret) return
     else if (SOCKET_GONE.has(event.code)) {
-      log.warn('the socket for reader threads is gone; creating it again', {
+      log.warn('the socket for worker threads is gone; creating it again', {
         path: this.#socket.path,
         error: event.code,
       })
       void this.#listen()
-    } else this.#giveUp('a reader thread cannot pass a connection on', event.code)
+    } else this.#giveUp('a worker thread cannot forward a connection', event.code)
   }
 
-  /** Takes a connection that a reader passes on, once its first line has said whose it is. */
+  /** Accepts a connection that a worker forwards, once its preamble line has identified the client. */
   #introduce(socket: Socket, secret: string): void {
     const onEnd = () => socket.destroy()
     socket.on('error', () => {})
@@ -302,7 +316,7 @@ export class Readers {
       Object.defineProperties(socket, {
         remoteAddress: { value: clientHost.join(' ') || undefined },
         remotePort: { value: Number(clientPort) },
-        // Connections are told apart by both their ends.
+        // A connection is identified by both of its endpoints.
         localAddress: { value: host },
         localPort: { value: Number(port) },
       })
@@ -328,8 +342,8 @@ export class Readers {
     if (reader.isDraining) http.closeAfterResponse(socket)
     else if (this.#connections * FILES_PER_CONNECTION > fileLimit * FILE_SHARE) {
       this.#giveUp(
-        'reader threads use too many file descriptors',
-        `half of the limit of ${fileLimit} open files is reached`,
+        'worker threads use too many file descriptors',
+        `half of the limit of ${fileLimit} open files is in use`,
       )
     }
   }
@@ -346,7 +360,7 @@ export class Readers {
     const found = dns.respond(message, 'udp', asked.address)
     const answer = found instanceof Promise ? await found.catch(() => undefined) : found
     if (reader.isDraining) {
-      // The reader's socket may be closed by now.
+      // The worker's socket may be closed by now.
       if (answer !== undefined) dns.send(answer, asked)
       reader.post({ kind: 'datagram', id: asked.id, answer: undefined, lent: undefined })
       return
@@ -359,7 +373,7 @@ export class Readers {
   }
 }
 
-/** Cuts a head where the age of the data stands. */
+/** Splits a response head at the value of the staleness header. */
 function inParts(head: string): LentAnswer['head'] {
   const at = head.indexOf(AGE_HEADER)
   if (at === -1) return [head]

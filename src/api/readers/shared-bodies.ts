@@ -1,11 +1,12 @@
 /**
- * The response bodies of all readers, in one block of shared memory that the main thread allocates from and reuses.
+ * The response bodies of all worker threads, in one block of shared memory that the main thread allocates from and
+ * reuses.
  *
- * A SharedArrayBuffer per body would be freed only after every thread that saw it had run a full garbage collection, and V8 does not
- * count shared memory when it schedules one.
+ * A SharedArrayBuffer per body would be freed only after every thread that saw it had run a full garbage collection,
+ * and V8 does not count shared memory when it schedules one.
  */
 
-/** The most memory for bodies, over all threads. The system provides a page only once it is written. */
+/** Maximum memory for bodies, across all threads. A page becomes resident only once it is written. */
 export const SHARED_BODY_BYTES = 32 * 1024 * 1024
 
 interface Range {

@@ -1,5 +1,5 @@
 /**
- * Bodies of the ACL routes: JSON in the forms of the API's types, refused in Consul's words.
+ * Decodes the JSON request bodies of the ACL routes, with Consul's error texts.
  */
 import { aclError } from '#acl'
 import { goJsonError, type Kind, parseGoJson } from '#codec'
@@ -7,7 +7,7 @@ import { apiError } from '../errors.ts'
 import { type ApiRequest, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 
 /**
- * Reads a body; its refusals begin with `what`: `Policy decoding failed`.
+ * Reads a JSON body. Errors are prefixed with `what`, such as `Policy decoding failed`.
  *
  * @throws HanseError BAD_PARAMETER
  */
@@ -23,7 +23,7 @@ export async function jsonBody<T>(request: ApiRequest, kind: Kind<T>, what: stri
 
 const NOTHING = Buffer.from(JSON.stringify({}))
 
-/** Reads an object of access control; with `optional`, no body at all stands for an empty one. */
+/** Reads an ACL object. With `optional`, a missing body counts as an empty object. */
 export async function aclBody<T>(
   request: ApiRequest,
   kind: Kind<T>,
@@ -36,7 +36,7 @@ export async function aclBody<T>(
 }
 
 /**
- * The ID of what is written: that of the path, which the body may repeat; none for a new one.
+ * Returns the ID from the path, which the body's ID must match if set. Empty for a new object.
  *
  * @throws HanseError BAD_PARAMETER, CREATE_WITH_ID
  */

@@ -159,7 +159,7 @@ function deleteRuleHandler(context: RouteContext): Handler {
   })
 }
 
-/** Handles a login. A token that is sent along is ignored, because whoever logs in has none yet. */
+/** Handles a login. Any token on the request is ignored, because a client that logs in has none yet. */
 function loginHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const Auth = await aclBody(request, ACLLoginParams, 'Login')
@@ -170,7 +170,10 @@ function loginHandler(context: RouteContext): Handler {
   })
 }
 
-/** Ends the token that the request brought: never the agent's own, which it may use and which is not its own to end. */
+/**
+ * Deletes the token that the client sent. It never deletes the agent's default token, which the client may use but does
+ * not own.
+ */
 function logoutHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const Token = request.bringsToken ? request.token : ''

@@ -1,7 +1,7 @@
 /**
- * /v1/acl: tokens, policies, roles, bootstrapping, templated policies, the state of replication.
+ * /v1/acl: tokens, policies, roles, bootstrap, templated policies and replication status.
  *
- * Auth methods, binding rules and logins stand in acl-login.ts.
+ * Auth methods, binding rules and logins are in acl-login.ts.
  */
 import {
   aclError,
@@ -146,13 +146,13 @@ function policyHandler(context: RouteContext, named: (rest: string) => PolicyNam
   })
 }
 
-/** The name or ID behind the prefix. @throws HanseError BAD_PARAMETER */
+/** Returns the name or ID after the route's prefix. @throws HanseError BAD_PARAMETER */
 function nameIn({ rest }: { readonly rest: string }, kind: string): string {
   if (rest === '') throw apiError('BAD_PARAMETER', { text: `Missing ${kind} ID` })
   return rest
 }
 
-/** Reads what the primary has now: there policies, roles and global tokens are written. */
+/** Returns the arguments for a consistent read in the primary, where policies, roles and global tokens are written. */
 function inPrimary({ endpoints }: RouteContext) {
   return { Datacenter: endpoints.primaryDatacenter, RequireConsistent: true }
 }
@@ -264,8 +264,8 @@ function tokenHandler(context: RouteContext): ReadHandler {
 }
 
 /**
- * Shows the token of the request. When that is the agent's default token, its secret is hidden: it would be valid
- * elsewhere, too.
+ * Returns the request's own token. If that is the agent's default token, its secret is redacted, because it would also
+ * be valid elsewhere.
  */
 function selfHandler(context: RouteContext): ReadHandler {
   return readToken(context, ({ token }) => ({ TokenID: token, TokenIDType: 'secret' }), {
@@ -347,7 +347,7 @@ function deleteTokenHandler(context: RouteContext): Handler {
   })
 }
 
-/** Templates are the same everywhere; who may read ACLs may see them. */
+/** Requires `acl:read`. Templated policies are the same in every datacenter, so they are served locally. */
 async function requireRead({ endpoints }: RouteContext, request: ApiRequest): Promise<void> {
   if (!endpoints.acl.enabled) throw aclError('ACL_DISABLED', {})
   const rights = await endpoints.rightsOf(request.token)
@@ -371,7 +371,7 @@ function templateHandler(context: RouteContext): Handler {
   })
 }
 
-/** The policy that a template makes of the given variables. */
+/** Renders a templated policy with the given variables. */
 function previewHandler(context: RouteContext): Handler {
   return call(async (request) => {
     await requireRead(context, request)
@@ -395,7 +395,7 @@ function authorizeHandler(context: RouteContext): Handler {
   })
 }
 
-/** Tells what a policy, role or token would allow, before it is written. */
+/** Previews what a policy, role or token would allow, before it is written. */
 function changePreviewHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const { Rules, Holder, Requests } = await jsonBody(request, ACLPreviewRequest, 'Failed to decode request body')

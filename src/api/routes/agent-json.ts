@@ -1,5 +1,5 @@
 /**
- * Local services and checks as /v1/agent shows them: the agent's forms, which differ from the catalog's.
+ * The /v1/agent JSON format of local services and checks, which differs from the catalog's.
  */
 import { createHash } from 'node:crypto'
 import {
@@ -17,9 +17,9 @@ import {
 const taggedAddresses = map(ServiceAddress)
 
 /**
- * A service in the agent's JSON.
+ * Converts a service to the agent's JSON format.
  *
- * @param contentHash - shown by the endpoint of one service only
+ * @param contentHash - included only by the single-service endpoint
  */
 export function agentServiceJson(
   service: NodeService,
@@ -50,7 +50,7 @@ export function agentServiceJson(
   }
 }
 
-/** Shows a proxy as the catalog does, but without a mode that is not set; an upstream in our own datacenter names none. */
+/** Converts a proxy like the catalog does, but omits an unset mode and the empty datacenter of a local upstream. */
 function proxyJson(proxy: ConnectProxyConfig): unknown {
   const json = ProxyShape.toJson(proxy)
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return json
@@ -65,13 +65,13 @@ function proxyJson(proxy: ConnectProxyConfig): unknown {
 
 const HASH_HEX_DIGITS = 16
 
-/** Changes whenever the JSON does; hexadecimal without leading zeros. */
+/** Returns a hash of the JSON, in hexadecimal without leading zeros. */
 export function contentHashOf(json: unknown): string {
   const digest = createHash('sha256').update(JSON.stringify(json)).digest('hex')
   return digest.slice(0, HASH_HEX_DIGITS).replace(/^0+(?=.)/, '')
 }
 
-/** What /v1/agent/health shows of a check's definition: all fields, always empty. */
+/** The check definition in /v1/agent/health responses, where all fields are present and always empty. */
 const EMPTY_DEFINITION = {
   Interval: '0s',
   Timeout: '0s',
@@ -90,7 +90,7 @@ const EMPTY_DEFINITION = {
   GRPCUseTLS: false,
 }
 
-/** A check in the form of /v1/agent/health. */
+/** Converts a check to the /v1/agent/health format. */
 export function healthCheckJson(check: HealthCheck): Record<string, unknown> {
   return {
     Node: check.Node,
@@ -112,7 +112,7 @@ export function healthCheckJson(check: HealthCheck): Record<string, unknown> {
 
 const serviceAddresses: FilterFields = { '*': { Address: 'string', Port: 'number' } }
 
-/** What `?filter=` may name in local services. */
+/** The fields of local services that `?filter=` can select. */
 export const agentServiceFields: FilterFields = {
   Address: 'string',
   Connect: { Native: 'bool' },
@@ -138,7 +138,7 @@ export const agentServiceFields: FilterFields = {
   Weights: { Passing: 'number', Warning: 'number' },
 }
 
-/** What `?filter=` may name in members. */
+/** The fields of members that `?filter=` can select. */
 export const memberFields: FilterFields = {
   Addr: 'string',
   DelegateCur: 'number',

@@ -1,6 +1,6 @@
 /**
- * Who may do what with this agent: its own facts, pools, services and checks are not in the tables of the servers, so
- * the rights are asked here.
+ * ACL checks for the /v1/agent routes. The agent's own data, pools, services and checks are not in the servers' state,
+ * so they are authorized here instead of in an RPC operation.
  */
 import type { ServerResponse } from 'node:http'
 import { type CallOptions, type Rights, recoveryRights, requireServiceWrite } from '#endpoints'
@@ -11,19 +11,19 @@ import type { ApiRequest } from '../http/request.ts'
 import { type CallHandler, call, type Handler, type StreamHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** Refuses a request whose token lacks a right. @throws HanseError PERMISSION_DENIED */
+/** An ACL check for a request. @throws HanseError PERMISSION_DENIED */
 export type Need = (rights: Rights, request: ApiRequest) => void
 
-/** The rights of who asks this agent, also by its recovery token. @throws HanseError ACL_NOT_FOUND */
+/** Resolves a request's permissions, accepting this agent's recovery token. @throws HanseError ACL_NOT_FOUND */
 export function rightsOf({ endpoints }: RouteContext, request: ApiRequest): Rights | Promise<Rights> {
   return recoveryRights(endpoints.acl, request.token) ?? endpoints.rightsOf(request.token, request.remoteAddress)
 }
 
 /**
- * As who a request asks the endpoints for what a recovery token of this agent opens there: as the server itself. The token is sent
- * nowhere, and is none for another datacenter.
+ * Returns the call options for an operation that the recovery token may use. With that token the call runs as the
+ * server's own. The token is never forwarded, and is invalid for other datacenters.
  *
- * @param among - which recovery tokens count
+ * @param among - the set of recovery tokens to accept
  */
 export function recovering({ endpoints }: RouteContext, request: ApiRequest, among?: 'ofFiles'): CallOptions {
   const { datacenter, token, signal, remoteAddress } = request
@@ -33,17 +33,18 @@ export function recovering({ endpoints }: RouteContext, request: ApiRequest, amo
 }
 
 /**
- * A handler that asks for rights first, where there is access control.
+ * Wraps a handler in an ACL check, if ACLs are enabled.
  *
- * Nothing can change between the check and the handler: both find the same service behind the path, or both find none, and then
- * the handler refuses it.
+ * Nothing can change between the check and the handler: both find the same service for the path, or both find none, in
+ * which case the handler rejects the request.
  */
 export function guarded(context: RouteContext, need: Need, handler: Handler): Handler {
   if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
   if (handler.kind === 'stream') {
     const run: StreamHandler['run'] = async (request, response) => {
       need(await rightsOf(context, request), request)
-      // Its reader may have left while the primary was asked, and then nothing would ever end it.
+      // The client may have disconnected while the primary resolved the token, and then nothing would ever close the
+      // stream.
       if (response.closed) return
       endWithRights(context, need, request, response)
       await handler.run(request, response)
@@ -57,7 +58,10 @@ export function guarded(context: RouteContext, need: Need, handler: Handler): Ha
   return { kind: 'call', run }
 }
 
-/** As `guarded()`, for what changes the agent or its pools, by the latest rights: no transaction checks the token there. */
+/**
+ * Like `guarded()`, but with the latest permissions, for changes to the agent or its pools, where no transaction checks
+ * the token.
+ */
 export function guardedDeed(context: RouteContext, need: Need, handler: CallHandler): Handler {
   const done = call(async (request) => {
     const { acl } = context.endpoints
@@ -68,7 +72,7 @@ export function guardedDeed(context: RouteContext, need: Need, handler: CallHand
   return guarded(context, need, done)
 }
 
-/** Ends a stream as soon as its reader has lost the right to it. */
+/** Closes a stream as soon as its token loses the permission. */
 function endWithRights(context: RouteContext, need: Need, request: ApiRequest, response: ServerResponse): void {
   let unwatch = () => {}
   const lookAgain = async () => {
@@ -86,7 +90,7 @@ function endWithRights(context: RouteContext, need: Need, request: ApiRequest, r
   response.once('close', () => unwatch())
 }
 
-/** As `guarded()`, for blocking reads: the right is checked again after the wait. */
+/** Like `guarded()`, for blocking queries: the permission is checked again after the wait. */
 export function guardedWait(context: RouteContext, need: Need, handler: CallHandler): Handler {
   const answered = call(async (request) => {
     const answer = await handler.run(request)
@@ -102,11 +106,11 @@ export interface AgentNeeds {
   readonly nodeWrite: Need
   readonly operatorRead: Need
   readonly operatorWrite: Need
-  /** For the service that the path names by its ID; nothing is needed for one that does not exist. */
+  /** Checks the service whose ID is in the path. A missing service requires no permission. */
   readonly serviceWrite: Need
   readonly serviceRead: Need
   readonly serviceReadByName: Need
-  /** For the check that the path names: to write its service, or the node. */
+  /** Requires write permission on the service of the check in the path, or on the node for a node check. */
   readonly checkWrite: Need
 }
 
@@ -137,7 +141,7 @@ export function agentNeeds(agent: AgentPort): AgentNeeds {
   }
 }
 
-/** The header that says that something was left out; the anonymous are not told. */
+/** Returns the header that marks results as filtered by ACLs. Anonymous requests do not get it. */
 export function leftOut(rights: Rights, all: number, shown: number): HeaderList {
   return rights.authenticated && shown < all ? FILTERED_HEADER : []
 }

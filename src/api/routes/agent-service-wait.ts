@@ -1,7 +1,7 @@
 /**
- * /v1/agent/service/:id, which blocks on the hash of its content instead of an index.
+ * /v1/agent/service/:id, a blocking query on a content hash instead of an index.
  *
- * A proxy is shown with what config entries say about it: by this, programs that start proxies learn how.
+ * A proxy is returned with config entries merged in, which is how proxy launchers get its configuration.
  */
 import type { Watch } from '#state'
 import type { AgentPort } from '../agent-port.ts'
@@ -12,7 +12,7 @@ import type { ApiRequest } from '../http/request.ts'
 import { agentServiceJson, contentHashOf } from './agent-json.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** Answers at once, or when the hash is no longer the one that was given, or when the wait is over. */
+/** Responds immediately, or blocks until the hash differs from `?hash=` or the wait times out. */
 export async function waitForHash(context: RouteContext, agent: AgentPort, request: ApiRequest): Promise<Answer> {
   const { MaxQueryTime } = readOptions(request.query)
   const given = request.query.get('hash') ?? ''

@@ -83,7 +83,7 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
   ]
 }
 
-/** A write that says nothing when it worked. */
+/** Returns a handler for a write with an empty response. */
 function put(run: (rest: string, request: ApiRequest) => Promise<void>): Handler {
   return call(async (request) => {
     await run(request.rest, request)
@@ -91,7 +91,7 @@ function put(run: (rest: string, request: ApiRequest) => Promise<void>): Handler
   })
 }
 
-/** Records by ID, filtered, keys sorted as Go writes maps. */
+/** Filters records and sorts them by ID, as Go encodes maps. */
 function byId<T>(
   request: ApiRequest,
   items: readonly T[],
@@ -129,11 +129,14 @@ function checksHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-// Go decodes these bodies through a type called Alias inside a method, and its errors say so.
+// Go decodes these bodies through a type named Alias, which appears in its error messages.
 const SERVICE_BODY = { type: 'structs.ServiceDefinition', path: '.Alias' }
 const CHECK_BODY = { type: 'structs.CheckDefinition', path: '.Alias' }
 
-/** The agent passes every record that a definition makes, a sidecar's too; the catalog's rule says who may register them. */
+/**
+ * Returns the catalog's ACL check, which the agent applies to every record that a definition produces, including a
+ * sidecar.
+ */
 const judgeOf =
   (rights: Rights): Judge =>
   (registration) =>
@@ -178,7 +181,7 @@ function updateHandler(context: RouteContext, agent: AgentPort, need: Need): Han
     const { Status, Output } = decodeBody(UpdateBody, await request.body(MAX_JSON_BODY_BYTES), names)
     const status = STATUSES.find((known) => known === Status)
     if (status === undefined) throw apiError('BAD_PARAMETER', { text: `Invalid check status: '${Status}'` })
-    // While the body came, the check may have become that of another service.
+    // The check may have moved to another service while the body was being read.
     need(await rightsOf(context, request), request)
     await agent.local.updateTtl(id, status, Output)
   })
@@ -217,7 +220,7 @@ const AGGREGATE_STATUS: Readonly<Record<Aggregate, number>> = {
 const SEVERITY: readonly Aggregate[] = ['maintenance', 'critical', 'warning', 'passing']
 const SERVICE_NOT_FOUND = 404
 
-/** Checks of the service and of the node. */
+/** Returns the service's checks and the node's checks. */
 function checksFor(agent: AgentPort, service: NodeService): HealthCheck[] {
   return agent.local
     .checks()
@@ -242,7 +245,7 @@ function healthJson(agent: AgentPort, service: NodeService, checks: readonly Hea
   }
 }
 
-/** `format=text` shows the reason alone. */
+/** Builds a health response. With `format=text` the body is only the reason. */
 function healthAnswer(request: ApiRequest, status: number, reason: string, json: unknown): Answer {
   const text = request.query.get('format') === 'text'
   const type = text ? 'text/plain' : 'application/json'

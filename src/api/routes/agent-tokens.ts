@@ -1,5 +1,5 @@
 /**
- * /v1/agent/token: the agent's own tokens, set while it runs.
+ * /v1/agent/token: sets the agent's own ACL tokens at runtime.
  */
 import { aclError } from '#acl'
 import { string, struct } from '#codec'
@@ -13,7 +13,7 @@ import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })
 
-/** Names that earlier releases of Consul had for these tokens. */
+/** Legacy Consul names of these tokens. */
 const OLD_NAMES: ReadonlyMap<string, string> = new Map([
   ['acl_token', 'default'],
   ['acl_agent_token', 'agent'],

@@ -1,5 +1,5 @@
 /**
- * /v1/agent: what the agent says of itself and its pools, joining and leaving, reloading, metrics and its log.
+ * /v1/agent: agent information, members, join and leave, reload, metrics and log streaming.
  */
 import type { ServerResponse } from 'node:http'
 import { parseLogLevel } from '#base'
@@ -15,7 +15,7 @@ import { agentServiceRoutes } from './agent-services.ts'
 import { metricsJson, prometheusText } from './metrics.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** Unsent log bytes at which lines for a slow reader of `monitor` are dropped. */
+/** Log lines for a slow `monitor` client are dropped once this many bytes are unsent. */
 const MAX_STREAM_BACKLOG_BYTES = 1024 * 1024
 const METRICS_INTERVAL_MS = 10_000
 
@@ -157,7 +157,7 @@ function metricsHandler(agent: AgentPort, snapshot: () => unknown): Handler {
   })
 }
 
-/** Prometheus names its format in a header, so that its configuration needs no parameter. */
+/** Prometheus requests its format in the Accept header, so its scrape configuration needs no parameter. */
 function isForPrometheus(request: ApiRequest): boolean {
   if (request.query.get('format') === 'prometheus') return true
   return request.header('accept')?.includes('application/openmetrics-text') === true
@@ -180,7 +180,7 @@ function prometheusAnswer(agent: AgentPort): Answer {
   return { status: 200, headers, body: Buffer.from(prometheusText(agent.metrics)) }
 }
 
-/** Starts an answer that has no end. */
+/** Starts a streaming response. */
 function open(response: ServerResponse, contentType: string): void {
   response.writeHead(200, [...API_HEADERS, 'Content-Type', contentType])
   response.flushHeaders()

@@ -1,5 +1,5 @@
 /**
- * /v1/catalog: what is registered, without regard to health.
+ * /v1/catalog: registered nodes and services, regardless of their health.
  */
 import {
   AssignServiceManualVIPsRequest,
@@ -86,7 +86,7 @@ function deregisterHandler(context: RouteContext): Handler {
   })
 }
 
-/** Gives a service the virtual addresses that it has elsewhere. */
+/** Assigns manual virtual IPs to a service. */
 function virtualAddressHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const names = { type: 'structs.AssignServiceManualVIPsRequest', path: 'AssignServiceManualVIPsRequest' }
@@ -164,7 +164,7 @@ function nodeArgs(request: PlanRequest, target: ReadTarget) {
   })
 }
 
-/** Returns a node with its services as they are shown: at their WAN addresses where these are wanted. */
+/** Returns the converters for a node and its services, which apply WAN address translation if enabled. */
 function shownAt(context: RouteContext, datacenter: string) {
   const isAfar = isTranslated(context, datacenter)
   return {
@@ -173,7 +173,7 @@ function shownAt(context: RouteContext, datacenter: string) {
   }
 }
 
-/** Nil tags stand as []. */
+/** Replaces null tags with []. */
 export function withTags(service: NodeService): NodeService {
   return service.Tags === null ? { ...service, Tags: [] } : service
 }

@@ -1,5 +1,5 @@
 /**
- * /v1/config: config entries, written as JSON in CamelCase or snake_case, read by kind and name.
+ * /v1/config: writes config entries as CamelCase or snake_case JSON, and reads them by kind and name.
  */
 import {
   CONFIG_ENTRY_KINDS,
@@ -30,7 +30,7 @@ export function configRoutes(context: RouteContext): Route[] {
   ]
 }
 
-/** The two words behind the prefix; the second is empty for a list. A name may hold slashes. */
+/** Splits the path into kind and name. The name is empty for a list and may contain slashes. */
 function wordsOf({ rest }: { readonly rest: string }): { readonly kind: string; readonly name: string } {
   const slash = rest.indexOf('/')
   return slash === -1 ? { kind: rest, name: '' } : { kind: rest.slice(0, slash), name: rest.slice(slash + 1) }
@@ -54,7 +54,7 @@ function putHandler(context: RouteContext): Handler {
   })
 }
 
-/** One entry, all of a kind, or all there are. */
+/** Reads one entry, all entries of a kind, or all entries. */
 function getHandler(context: RouteContext): Handler {
   const [one, ofKind, all] = [oneEntry(context), entriesOfKind(context), allEntries(context)]
   const choose = (request: PlanRequest) => {
@@ -81,7 +81,7 @@ function oneEntry(context: RouteContext) {
 }
 
 /**
- * Makes the answer for an entry that does not exist, in the words that clients know. Its index is that of the last
+ * Returns the 404 response for a missing entry, with the text that clients expect. Its index is that of the last
  * deletion.
  */
 function missing(text: string): Presented {

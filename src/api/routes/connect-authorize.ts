@@ -1,8 +1,8 @@
 /**
- * /v1/agent/connect/authorize: whether a connect-native program may take a connection.
+ * /v1/agent/connect/authorize: tells a connect-native application whether to accept a connection.
  *
- * Such a program ends TLS itself. It has checked the caller's certificate against the roots, and asks with the name in it.
- * It takes a connection whole: an intention about single requests lets nobody in here.
+ * The application terminates mTLS itself, verifies the caller's certificate against the CA roots, and sends the
+ * certificate's identity. The decision is per connection (L4), so an L7 intention counts as a denial.
  *
  * Source: test/vectors/http-connect.json; the public reference of /v1/agent/connect.
  */
@@ -34,7 +34,9 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
     })
     return shown(found.allowed, found.intention ? reasonOf(found.intention) : 'Default behavior configured by ACLs')
   })
-  /** Reads the intentions with all rights: that the caller may write the service was checked before. */
+  /**
+   * Read the intentions with full permissions: the client's write permission on the service has already been checked.
+   */
   const intentionsAbout = async (Name: string): Promise<readonly Intention[]> => {
     const Entries = [{ Name, Namespace: '', Partition: '' }]
     const args = IntentionQueryRequest.of({ Match: { Type: 'destination', Entries, WithSamenessGroups: false } })

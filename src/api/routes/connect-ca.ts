@@ -1,5 +1,5 @@
 /**
- * /v1/connect/ca and /v1/agent/connect/ca: roots, the authority's configuration, leaf certificates of this agent.
+ * /v1/connect/ca and /v1/agent/connect/ca: CA roots, CA configuration and this agent's leaf certificates.
  */
 import {
   CAConfiguration,
@@ -32,7 +32,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
     },
     { pattern: '/v1/connect/ca/configuration', methods: configuration },
     {
-      // The path by which proxies of all releases ask for their rulesets.
+      // Proxies of all releases fetch their proxy config from this path.
       pattern: '/v1/internal/proxy-snapshot/',
       methods: { GET: rulesetHandler(context, agent), DELETE: stopsHandler(agent) },
     },
@@ -40,7 +40,10 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
   ]
 }
 
-/** Instances of one kind (`?kind=connect-proxy`), from which mesh gateways of the first release make their routes. */
+/**
+ * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of the first release build their routes from
+ * it.
+ */
 function dumpHandler(context: RouteContext): Handler {
   return readRoute(context, {
     operation: internal.serviceDump,
@@ -51,7 +54,7 @@ function dumpHandler(context: RouteContext): Handler {
   })
 }
 
-/** `?pem`: the certificates alone, one after the other. */
+/** Serves the CA roots. `?pem` selects only the concatenated certificates. */
 function rootsHandler(context: RouteContext): Handler {
   return readRoute(context, {
     operation: connectCa.roots,
@@ -83,10 +86,10 @@ function configureHandler(context: RouteContext): Handler {
 const leafNeed: Need = (rights, { rest }) => requireServiceWrite(rights, rest)
 
 /**
- * The ruleset of a proxy; blocks on the hash of the one that it has. The agent decides who may have it.
+ * Serves a proxy config, blocking on the hash of the config that the proxy already has. The agent does the ACL check.
  *
- * The path names the proxy's ID on this agent's node, or on that of `?node`; with `?kind=mesh-gateway` it names the service of a
- * mesh gateway, which gets its ruleset before it is registered.
+ * The path contains the proxy's ID on this agent's node, or on `?node`. With `?kind=mesh-gateway` it contains the
+ * service name of a mesh gateway, which gets its config before it is registered.
  */
 function rulesetHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async ({ query, rest, token, signal, pretty }) => {
@@ -106,7 +109,7 @@ function rulesetHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-/** A sidecar asks for no more rulesets. */
+/** Handles a sidecar's notice that it is stopping. */
 function stopsHandler(agent: AgentPort): Handler {
   return call(async (request) => {
     await agent.proxyStops(request.rest, request.token)
@@ -114,7 +117,7 @@ function stopsHandler(agent: AgentPort): Handler {
   })
 }
 
-/** Waits for a renewed certificate as other reads wait for a change. */
+/** Serves a leaf certificate as a blocking query, which returns when the certificate is renewed. */
 function leafHandler(context: RouteContext, agent: AgentPort): CallHandler {
   return call(async (request) => {
     const { MinQueryIndex, MaxQueryTime } = readOptions(request.query)

@@ -1,5 +1,5 @@
 /**
- * /v1/coordinate: where nodes and datacenters are in the network.
+ * /v1/coordinate: the network coordinates of nodes and datacenters.
  */
 import {
   CoordinateUpdateRequest,

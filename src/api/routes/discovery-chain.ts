@@ -1,5 +1,5 @@
 /**
- * /v1/discovery-chain: what stands behind a service's name, compiled; POST with overrides for one caller.
+ * /v1/discovery-chain: a service's compiled discovery chain. POST applies per-caller overrides.
  */
 import { HanseError, parseDuration } from '#base'
 import { CompiledDiscoveryChain, DiscoveryChainRequest, parseGoJson, pointer } from '#codec'
@@ -42,7 +42,7 @@ function getHandler(context: RouteContext): Handler {
   })
 }
 
-/** As GET, with overrides in the body; asked rarely, and not kept. */
+/** Like GET, with overrides in the body. It is rarely used, so the response is not cached. */
 function postHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const { query, pretty } = request
@@ -82,13 +82,16 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Members by their names in lower case without underscores, as CamelCase and snake_case are both taken. */
+/**
+ * Returns an object's fields keyed by lower-case name without underscores, so that both CamelCase and snake_case are
+ * accepted.
+ */
 function fieldsOf(value: unknown): ReadonlyMap<string, unknown> {
   if (typeof value !== 'object' || value === null) return new Map()
   return new Map(Object.entries(value).map(([key, member]) => [key.replaceAll('_', '').toLowerCase(), member]))
 }
 
-/** Nanoseconds, as a number or as "5s". */
+/** Parses a timeout given as nanoseconds or as a duration such as "5s". */
 function timeoutOf(value: unknown): number {
   if (value === undefined || value === null) return 0
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value

@@ -1,8 +1,8 @@
 /**
- * /v1/event: user events fired into a datacenter, and those that reached this agent.
+ * /v1/event: fires user events into a datacenter and lists the events that this agent received.
  *
- * The list has an index of its own: the ID of its newest event, folded to 64 bits. It names the event and does not grow, so
- * whoever waits is woken when it is another one.
+ * The list's index is the ID of its newest event, folded to 64 bits. It is not monotonic, so a blocking query returns
+ * whenever the index differs.
  */
 import { uuid } from '#base'
 import { compileRegex, EventFireRequest, encodeUserEvent, RegexProblem, USER_EVENT_VERSION, UserEvent } from '#codec'
@@ -15,7 +15,10 @@ import { call, type Handler, type Route } from '../http/route.ts'
 import { leftOut, rightsOf } from './agent-rights.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** Gossip takes 512 bytes, the event's other fields included; more is read only to say that it is too much. */
+/**
+ * Gossip allows 512 bytes including the event's other fields. More is read only to report that the payload is too
+ * large.
+ */
 const MAX_PAYLOAD_BYTES = 4_096
 /** The index of a list without events. */
 const NO_EVENT_INDEX = '1'
@@ -61,13 +64,13 @@ function checkedFilters(query: URLSearchParams) {
   return filters
 }
 
-/** `?name=`: only events of that name; `?index=`: waits until the newest of them is another one. */
+/** Lists events. `?name=` filters by name, and `?index=` blocks until the newest matching event changes. */
 function listHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
     const { MaxQueryTime } = readOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
     const name = request.query.get('name') ?? ''
-    // Events that the caller may not see neither change the index nor end a wait.
+    // Events hidden by ACLs neither change the index nor wake a blocking query.
     const seenBy = ({ allows }: Rights) => agent.events.list().filter((event) => allows.eventRead(event.Name))
     const listed = (rights: Rights) => seenBy(rights).filter((event) => name === '' || event.Name === name)
     const before = await rightsOf(context, request)
@@ -77,7 +80,7 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
       const wait = (signal: AbortSignal) => nextEvent(context, agent, signal, waitMs, () => !same())
       if (same()) await context.endpoints.places.during(askerAt(request.remoteAddress), request.signal, wait)
     }
-    // Asked again, because the wait may have been long enough to lose rights.
+    // Resolve again, because the token may have lost permissions while blocked.
     const rights = await rightsOf(context, request)
     const events = listed(rights)
     const filtered = leftOut(rights, agent.events.list().length, seenBy(rights).length)
@@ -85,7 +88,7 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-/** Resolves when `happened`, when the time is over or when the signal is aborted. */
+/** Resolves when `happened` returns true, on timeout, or when the signal is aborted. */
 function nextEvent(
   { clock }: RouteContext,
   agent: AgentPort,
@@ -107,7 +110,7 @@ function nextEvent(
   })
 }
 
-/** The two halves of the newest event's ID, combined by XOR, as an unsigned number of 64 bits. */
+/** Returns the XOR of the two halves of the newest event's ID, as an unsigned 64-bit number. */
 function indexOf(events: readonly UserEvent[]): string {
   const digits = events.at(-1)?.ID.replaceAll('-', '') ?? ''
   if (!/^[0-9a-f]{32}$/i.test(digits)) return NO_EVENT_INDEX

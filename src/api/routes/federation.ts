@@ -1,5 +1,5 @@
 /**
- * /v1/status, and what exists because there is more than one datacenter: federation states and the status of it all.
+ * /v1/status and the federation routes: federation states, federation status and following a primary.
  */
 import {
   CheckServiceNode,
@@ -25,9 +25,9 @@ import { recovering } from './agent-rights.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: Presented = { kind: 'bare', status: 404, meta: false }
-/** Some 100 bytes for each datacenter of a large federation. */
+/** About 100 bytes per datacenter in a large federation. */
 const MAX_TRAFFIC_BYTES = 64 * 1024
-/** One token. */
+/** The body contains only one token. */
 const MAX_FOLLOW_BYTES = 4 * 1024
 const gateways = map(list(CheckServiceNode))
 const state = pointer(FederationState)
@@ -63,7 +63,7 @@ export function federationRoutes(context: RouteContext, agent: AgentPort): Route
   ]
 }
 
-/** A mesh gateway tells how much it passes on. */
+/** Receives a mesh gateway's traffic report. */
 function trafficHandler(agent: AgentPort): Handler {
   return call(async (request) => {
     const names = { type: 'structs.GatewayTrafficRequest', path: '' }
@@ -74,8 +74,9 @@ function trafficHandler(agent: AgentPort): Handler {
 }
 
 /**
- * Decides which primary is copied, by its cluster ID. A recovery token from this server's settings or data directory is proof enough: its
- * bearer has the server in hand. One that was set over HTTP is not, since that takes only `agent:write`.
+ * Chooses the primary to replicate from, by cluster ID. A recovery token from this server's configuration or data
+ * directory is accepted, because its holder controls the server. A recovery token set over HTTP is not, because setting
+ * it requires only `agent:write`.
  */
 function followHandler(context: RouteContext): Handler {
   return call(async (request) => {
@@ -100,7 +101,7 @@ function leaderHandler(context: RouteContext): Handler {
   })
 }
 
-/** Whether this server answers everything: it knows a leader. For probes, which look at the status alone. */
+/** Readiness probe: succeeds if this server knows a leader. Probes check only the status code. */
 function readyHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const leader = await context.endpoints.call(status.leader, DCSpecificRequest.of(), request)
@@ -137,13 +138,15 @@ function gatewaysHandler(context: RouteContext): Handler {
   })
 }
 
-/** One state; as in Consul, the body also has what other answers say in headers. */
+/**
+ * Reads one federation state. As in Consul, the body includes the query metadata that other responses send in headers.
+ */
 function stateHandler(context: RouteContext): Handler {
   return readRoute(context, {
     metaOnError: true,
     operation: federationState.get,
     format: 'federation-state',
-    // On the wire `Datacenter` says whose state, `TargetDatacenter` who is asked.
+    // `Datacenter` selects the state, and `TargetDatacenter` routes the request.
     args: (request, target) =>
       FederationStateQuery.of({
         ...target,

@@ -84,7 +84,7 @@ function stateHandler(context: RouteContext): Handler {
   })
 }
 
-/** `?passing` without a value means yes. @throws HanseError BAD_PARAMETER */
+/** Parses `?passing`, which is true if it has no value. @throws HanseError BAD_PARAMETER */
 function onlyPassing(request: PlanRequest): boolean {
   const text = request.query.get('passing')
   if (text === null) return false
@@ -93,12 +93,14 @@ function onlyPassing(request: PlanRequest): boolean {
   return value
 }
 
-/** Lists that are nil stand as [] here, though not where federation states show the same records. */
+/** Replaces null lists with [], unlike the federation state routes, which return the same records. */
 export function shownInstance(instance: CheckServiceNode): CheckServiceNode {
   return { ...instance, Service: instance.Service && withTags(instance.Service), Checks: instance.Checks ?? [] }
 }
 
-/** `passing` is applied here and not asked of the operation: servers of other datacenters may not know how. */
+/**
+ * `passing` is applied here instead of in the operation, because the servers of other datacenters may not support it.
+ */
 function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingress?: boolean }): Handler {
   return readRoute(context, {
     ...HEALTH,

@@ -1,5 +1,5 @@
 /**
- * /v1/connect/intentions: who may call whom, by source and destination, or by ID as older clients ask.
+ * /v1/connect/intentions: intentions by source and destination, or by ID for legacy clients.
  */
 import {
   type IndexedIntentions,
@@ -41,12 +41,12 @@ function required(query: URLSearchParams, name: string): string {
   return value
 }
 
-/** A name; `default/web`, as clients of namespaces write it, is `web`. */
+/** Reads a service name parameter. Namespace-aware clients send `default/web` for `web`. */
 function serviceIn(query: URLSearchParams, name: string): string {
   return required(query, name).replace(/^(?:default\/){1,2}(?=.)/, '')
 }
 
-/** Source and destination; `source-datacenter` where callers of one datacenter are meant. */
+/** Reads the source, the destination and the optional `source-datacenter`. */
 function pairOf({ query }: { readonly query: URLSearchParams }) {
   return {
     SourceName: serviceIn(query, 'source'),
@@ -64,7 +64,7 @@ function apply(context: RouteContext, request: ApiRequest, Op: string, given: In
   return context.endpoints.call(intentions.apply, args, request)
 }
 
-/** Writes an intention; with `?cas=` only over the version that has this index in the primary. */
+/** Writes an intention. With `?cas=`, it is written only if it has that index in the primary. */
 async function write(context: RouteContext, request: ApiRequest, Op: string, given: Intention): Promise<string> {
   const { ID: IntentionID, SourceName, SourceDatacenter, DestinationName } = given
   const { CAS, object } = await overwrite(request, given, {
@@ -100,7 +100,7 @@ function postHandler(context: RouteContext): Handler {
   })
 }
 
-/** One intention; as in Consul, without the headers for index and contact. */
+/** Route options for reading one intention. As in Consul, the response has no index and last-contact headers. */
 const ONE = { showsMeta: false, format: 'intention', operation: intentions.get, present: presentOne }
 
 function presentOne({ Intentions }: IndexedIntentions) {
@@ -123,7 +123,7 @@ function putExact(context: RouteContext): Handler {
   return call(async (request) => {
     const pair = pairOf(request)
     const given = await bodyOf(request)
-    // One of the two alone would be about other callers than the client may mean.
+    // If they differ, using either one could affect different callers than the client intended.
     if (given.SourceDatacenter !== '' && given.SourceDatacenter.toLowerCase() !== pair.SourceDatacenter) {
       throw apiError('BAD_PARAMETER', { text: 'SourceDatacenter and the parameter source-datacenter must be the same' })
     }

@@ -1,9 +1,9 @@
 /**
- * /v1/operator/keyring: gossip keys of the WAN pool and of every datacenter's LAN pool.
+ * /v1/operator/keyring: the gossip encryption keys of the WAN pool and of every datacenter's LAN pool.
  *
- * A list answers with what could be reached; a pool that could not is an entry with `Error`, no keys and no nodes, so
- * that clients which know nothing of it still read the rest. Installing, using and removing a key is only done when it
- * is done everywhere, so there one failure fails the request, naming each pool and node that failed.
+ * A list returns partial results. An unreachable pool is an entry with `Error` and no keys or nodes, so clients that
+ * ignore that field can still read the rest. Installing, using or removing a key must succeed everywhere, so any
+ * failure fails the request and names each failed pool and node.
  */
 import { KeyringRequest, KeyringResponse, string, struct } from '#codec'
 import { internal } from '#endpoints'
@@ -79,7 +79,7 @@ function changeHandler(context: RouteContext, operation: string): Handler {
   })
 }
 
-/** Every pool and node that failed, in the form of Consul's lists of errors. */
+/** Returns an error that lists every failed pool and node, in Consul's multi-error format. */
 function refused(responses: readonly KeyringResponse[]): Error {
   const lines: string[] = []
   for (const { WAN, Datacenter, Error: error, Messages } of responses) {

@@ -1,5 +1,5 @@
 /**
- * /v1/kv: the key/value store. Reads as JSON, raw bytes or lists of keys; writes with flags and check-and-set.
+ * /v1/kv: the key/value store. Reads return JSON, raw bytes or key lists; writes support flags and check-and-set.
  */
 import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
@@ -20,7 +20,7 @@ const RAW_HEADERS = [
 ]
 const NOT_FOUND: Presented = { kind: 'bare', status: 404, meta: true }
 const KV: ReadTraits = {}
-/** What writes answer. */
+/** Prebuilt responses for writes. */
 const TRUE = jsonAnswer(true, false)
 const FALSE = jsonAnswer(false, false)
 
@@ -34,7 +34,7 @@ function keyOf(request: { readonly rest: string }): string {
   return request.rest
 }
 
-/** Three operations behind one path, told apart by parameters. */
+/** Dispatches to one of three operations, depending on the query parameters. */
 function getHandler(context: RouteContext): Handler {
   const one = getOne(context)
   const recurse = getTree(context)
@@ -89,7 +89,7 @@ function getKeys(context: RouteContext) {
     args: (request, target) =>
       KeyListRequest.of({ ...target, Prefix: request.rest, Seperator: request.query.get('separator') ?? '' }),
     present: ({ Keys }, { rest }) => {
-      // A prefix without keys is not found; a store without keys is an empty list.
+      // A prefix without keys is a 404, but an empty store is an empty list.
       if ((Keys ?? []).length === 0 && rest !== '') return NOT_FOUND
       return asJsonList(
         () => Keys,
@@ -99,7 +99,7 @@ function getKeys(context: RouteContext) {
   })
 }
 
-/** @throws HanseError BAD_PARAMETER naming the parameters that exclude each other */
+/** @throws HanseError BAD_PARAMETER, naming the mutually exclusive parameters */
 function refuseConflict(query: URLSearchParams, names: readonly string[]): void {
   const present = names.filter((name) => query.has(name)).sort()
   if (present.length < 2) return
@@ -144,7 +144,7 @@ function sessionOf(query: URLSearchParams): string {
   return query.get('acquire') ?? query.get('release') ?? ''
 }
 
-/** Indexes are below 2^53, so a larger one fits no entry. */
+/** Indexes are below 2^53, so a larger value matches no entry even after rounding. */
 function casOf(query: URLSearchParams): number {
   return Number(uintParameter(query, 'cas'))
 }
@@ -166,7 +166,7 @@ function apply(context: RouteContext, request: ApiRequest, Op: string, DirEnt: D
   return context.endpoints.call(kvs.apply, KVSRequest.of({ Datacenter: request.datacenter, Op, DirEnt }), request)
 }
 
-/** Operations without a condition: they are done, whatever the reply says. */
+/** Unconditional operations, which succeed regardless of the reply's value. */
 const UNCONDITIONAL: ReadonlySet<string> = new Set(['set', 'delete', 'delete-tree'])
 
 function answerOf({ pretty }: ApiRequest, operation: string, met: boolean): Answer {

@@ -1,7 +1,7 @@
 /**
- * Metrics as /v1/agent/metrics shows them: JSON in Consul's form, and Prometheus text.
+ * Formats metrics for /v1/agent/metrics, as Consul's JSON and as Prometheus text.
  *
- * Counters and samples run since the agent's start; rates are per second over that time.
+ * Counters and samples accumulate from the agent's start, and rates are per second over that period.
  */
 import type { Labels, Metrics } from '#base'
 
@@ -21,7 +21,7 @@ function stampOf(wallMs: number): string {
   return `${new Date(wallMs).toISOString().slice(0, 19).replace('T', ' ')} +0000 UTC`
 }
 
-/** Shows the metrics as `/v1/agent/metrics` does. @param uptimeMs - what rates are taken over */
+/** Formats the metrics for `/v1/agent/metrics`. @param uptimeMs - the period for computing rates */
 export function metricsJson(metrics: Metrics, wallMs: number, uptimeMs: number): unknown {
   const seconds = Math.max(1, uptimeMs / MS_PER_S)
   return {
@@ -60,7 +60,7 @@ function deviation(count: number, sum: number, sumOfSquares: number): number {
   return Math.sqrt(Math.max(0, (count * sumOfSquares - sum * sum) / (count * (count - 1))))
 }
 
-/** Shows the metrics as a signal writes them to standard error: a line for each, with the labels in its name. */
+/** Formats the dump that a signal writes to standard error: one line per metric, with the label values in its name. */
 export function metricsDump(metrics: Metrics, wallMs: number): string {
   const line = (kind: string, { name, labels }: Series, values: string) =>
     `[${stampOf(wallMs)}][${kind}] '${[name, ...Object.values(labels)].join('.')}': ${values}`
@@ -83,7 +83,7 @@ export function metricsDump(metrics: Metrics, wallMs: number): string {
   ].join('\n')
 }
 
-/** Those of Consul; dashboards draw them. */
+/** The same quantiles as Consul, which dashboards rely on. */
 const QUANTILES = ['0.5', '0.9', '0.99']
 
 /** Prometheus text exposition format, version 0.0.4. */

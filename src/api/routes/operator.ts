@@ -1,6 +1,6 @@
 /**
- * /v1/operator/raft and /v1/operator/autopilot: the servers of a datacenter, and what is done about dead ones;
- * /v1/operator/usage: how much there is.
+ * /v1/operator/raft and /v1/operator/autopilot: a datacenter's servers and dead server cleanup. /v1/operator/usage:
+ * node and service counts.
  */
 import { formatDuration } from '#base'
 import {
@@ -27,7 +27,7 @@ import { call, type Handler, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
 const SERF_STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
-/** The status while not all servers are healthy: load balancers and scripts look at nothing else. */
+/** The status when any server is unhealthy. Load balancers and scripts check only the status. */
 const UNHEALTHY = 429
 const names = {
   type: 'api.AutopilotConfiguration',
@@ -35,7 +35,7 @@ const names = {
   refusal: 'Error parsing autopilot config',
 }
 
-/** What fields mean that a configuration of autopilot leaves out. */
+/** Defaults for the fields that an Autopilot configuration omits. */
 const AUTOPILOT_DEFAULTS = {
   CleanupDeadServers: true,
   LastContactThreshold: '200ms',
@@ -76,7 +76,7 @@ function raftHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-/** The numbers of one datacenter, or with `global` of all; one that cannot be asked fails the whole. */
+/** Returns the usage of one datacenter, or of all with `global`. One unreachable datacenter fails the whole request. */
 function usageHandler({ endpoints }: RouteContext): Handler {
   return call(async (request) => {
     const datacenters = request.query.has('global')
@@ -167,7 +167,7 @@ function stateHandler({ endpoints }: RouteContext): Handler {
   })
 }
 
-/** Flatter than between servers, as Consul's API shows it. */
+/** Flattens the RPC reply into the format of Consul's HTTP API. */
 function stateJson({ Healthy, FailureTolerance, Leader, Voters, Servers }: AutopilotState): unknown {
   const shown = Object.values(Servers ?? {}).flatMap((state) => {
     if (!state) return []

@@ -1,7 +1,9 @@
 /**
- * `?cas=`: access control and intentions are written only over the version that the caller has read.
+ * `?cas=` (check-and-set) for ACL objects and intentions: a write succeeds only against the version that the client
+ * read.
  *
- * The index is that of the datacenter where the object is written: for policies, roles, global tokens and intentions the primary.
+ * The index comes from the datacenter where the object is written, which is the primary for policies, roles, global
+ * tokens and intentions.
  */
 import { HanseError } from '#base'
 import { refuseOvertaken } from '#endpoints'
@@ -13,24 +15,24 @@ interface Versioned {
 
 const NOT_FOUND = 404
 
-/** Some reads answer what is not there with an error. */
+/** Maps a 404 to null, because some reads report a missing object as an error. */
 function none(thrown: unknown): null {
   if (thrown instanceof HanseError && thrown.status === NOT_FOUND) return null
   throw thrown
 }
 
-/** How an object is written: over one version, or over whatever there is. */
+/** The object to write, and whether the write is a check-and-set. */
 interface Overwrite<T> {
   readonly CAS: boolean
   readonly object: T
 }
 
 /**
- * Reads the condition of a write. It is checked here already, because the server that writes may be of a version that does not
- * know it; one that does checks it again in its transaction.
+ * Reads and checks a write's `?cas=` condition. It is checked here because the writing server may be a version that
+ * ignores it. A server that supports it checks again in its transaction.
  *
- * @param options.what - names the object in a refusal: `role "ops"`
- * @param options.stored - reads it where it is written
+ * @param options.what - describes the object in an error, such as `role "ops"`
+ * @param options.stored - reads the object from the datacenter where it is written
  * @throws HanseError BAD_NUMBER, CHANGED_MEANWHILE
  */
 export async function overwrite<T extends Versioned>(

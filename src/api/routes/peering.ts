@@ -1,8 +1,8 @@
 /**
- * /v1/peerings, /v1/peering and /v1/exported-services: the clusters outside the federation, and what they may call.
+ * /v1/peerings, /v1/peering and /v1/exported-services: cluster peerings and their exported services.
  *
- * Consul's web interface and tools for its configuration ask for them. No datacenter of ours has such peers; what one of
- * Consul exports to its own is passed on.
+ * Consul's web interface and configuration tools request these routes. Hanse datacenters have no peers, but the exports
+ * of a Consul datacenter in the federation are passed through.
  */
 import { DCSpecificRequest } from '#codec'
 import { internal } from '#endpoints'
@@ -11,7 +11,7 @@ import { asJson } from '../http/read-plan.ts'
 import { call, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
-/** Which services each peer may call, by the peer's name. */
+/** Exported services by peer name. */
 type Exported = Readonly<Record<string, readonly { readonly Name: string }[] | null>>
 
 export function peeringRoutes(context: RouteContext): Route[] {
@@ -21,7 +21,7 @@ export function peeringRoutes(context: RouteContext): Route[] {
     args: (_, target) => DCSpecificRequest.of(target),
     present: ({ Services }) => asJson(() => byService(Services ?? {})),
   })
-  /** Peerings are those of the datacenter that is asked, whatever `dc` says. */
+  /** Peerings always refer to the local datacenter, regardless of `dc`. */
   const peerings = readRoute(context, {
     operation: internal.exportedPeeredServices,
     format: 'peerings',

@@ -1,5 +1,5 @@
 /**
- * /v1/query: making, changing, reading and executing prepared queries.
+ * /v1/query: creating, updating, reading and executing prepared queries.
  */
 import {
   CheckServiceNode,
@@ -41,14 +41,14 @@ export function queryRoutes(context: RouteContext): Route[] {
   ]
 }
 
-/** A read whose errors say, as its answers do, how fresh they are. */
+/** Wraps a read so that its error responses also carry query metadata headers. */
 function readCall(run: (request: ApiRequest) => Promise<Answer>): CallHandler {
   return call((request) => run(request).catch((thrown: unknown) => errorAnswer(thrown, ERROR_META)))
 }
 
 const idOf = (request: ApiRequest): string => nameOf(request, 'Missing query ID')
 
-/** Reads where a query is asked, and how it may be answered. @throws HanseError BAD_PARAMETER */
+/** Parses the target datacenter and the query options. @throws HanseError BAD_PARAMETER */
 const target = (request: ApiRequest) => ({ ...readOptions(request.query), Datacenter: request.datacenter })
 
 async function queryIn(request: ApiRequest): Promise<PreparedQuery> {
@@ -62,7 +62,7 @@ async function create({ endpoints }: RouteContext, request: ApiRequest): Promise
   return jsonAnswer({ ID: await endpoints.call(preparedQuery.apply, args, request) }, request.pretty)
 }
 
-/** The path says which one, whatever the body does. */
+/** Updates a query. The ID in the path overrides any ID in the body. */
 async function update({ endpoints }: RouteContext, request: ApiRequest): Promise<Answer> {
   const Query = { ...(await queryIn(request)), ID: idOf(request) }
   await endpoints.call(
@@ -120,7 +120,10 @@ function executeArgs(
   })
 }
 
-/** The client as the first proxy names it. Anybody can claim that, but only the order of instances depends on it. */
+/**
+ * Returns the client's address, preferring X-Forwarded-For. That header can be spoofed, but it affects only the order
+ * of instances.
+ */
 function callerOf(request: ApiRequest): string {
   const forwarded = request.header('x-forwarded-for')?.split(',')[0]?.trim()
   return forwarded || request.remoteAddress.replace(/^::ffff:/, '')

@@ -1,5 +1,5 @@
 /**
- * The common form of read routes: parameters → arguments → a plan.
+ * Builds the handler for a read route: query parameters → operation arguments → read plan.
  */
 import type { Clock, Random } from '#base'
 import type { QueryMeta, QueryOptions } from '#codec'
@@ -10,23 +10,23 @@ import { type PlanContext, type Presented, type ReadTraits, readPlan } from '../
 import type { PlanRequest, ReadHandler } from '../http/route.ts'
 import type { TranslationContext } from '../wan-addresses.ts'
 
-/** What routes may use. */
+/** The dependencies available to route handlers. */
 export interface RouteContext extends PlanContext, Pick<TranslationContext, 'translateWanAddresses'> {
-  /** The node that `?near=_agent` means. */
+  /** The node that `?near=_agent` refers to. */
   readonly agentNode: string
   readonly clock: Clock
   readonly random: Random
 }
 
-/** What the arguments of every read say: where it is asked, and how it may be answered. */
+/** The arguments common to every read: the target datacenter, the token and the query options. */
 export type ReadTarget = ReadOptions & { readonly Datacenter: string; readonly Token: string }
 
 export interface ReadRouteOptions<A, R> extends ReadTraits {
   readonly operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>
-  /** @throws HanseError for parameters that are wrong */
+  /** @throws HanseError for invalid parameters */
   readonly args: (request: PlanRequest, target: ReadTarget) => A & QueryOptions & { readonly Datacenter: string }
   readonly present: (reply: R & QueryMeta, request: PlanRequest) => Presented
-  /** Tells apart routes, and parameters, that show one reply in different ways. */
+  /** Distinguishes routes and parameters that render the same reply differently. */
   readonly format: string | ((request: PlanRequest) => string)
 }
 
@@ -51,7 +51,7 @@ export function readRoute<A, R>(context: RouteContext, options: ReadRouteOptions
   }
 }
 
-/** The name behind the prefix. @throws HanseError BAD_PARAMETER when there is none */
+/** Returns the name after the route's prefix. @throws HanseError BAD_PARAMETER if it is empty */
 export function nameOf(request: { readonly rest: string }, missing: string): string {
   if (request.rest === '') throw apiError('BAD_PARAMETER', { text: missing })
   return request.rest

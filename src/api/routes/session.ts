@@ -1,5 +1,5 @@
 /**
- * /v1/session: making, ending, renewing and reading sessions.
+ * /v1/session: creating, destroying, renewing and reading sessions.
  */
 import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, SessionSpecificRequest } from '#codec'
 import { session } from '#endpoints'
@@ -10,7 +10,7 @@ import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/reques
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
 
-/** The check that a session depends on where none is named. */
+/** The check that a session depends on by default. */
 const SERF_HEALTH = 'serfHealth'
 
 export function sessionRoutes(context: RouteContext): Route[] {
@@ -37,7 +37,7 @@ function createHandler(context: RouteContext): Handler {
   })
 }
 
-/** Completes the session in a body with the defaults of an agent's own session. */
+/** Decodes a session from the body and fills in the agent's defaults. */
 function completed(context: RouteContext, body: Buffer): Session {
   const defaults = Session.of({
     Node: context.agentNode,
@@ -65,7 +65,7 @@ function completed(context: RouteContext, body: Buffer): Session {
 }
 
 const target = (request: ApiRequest) => ({ Datacenter: request.datacenter, ...both(idOf(request)) })
-/** Peers look for the ID under either name. */
+/** Other servers may read the ID from either field. */
 const both = (id: string) => ({ SessionID: id, Session: id })
 
 function destroyHandler(context: RouteContext): Handler {

@@ -1,5 +1,5 @@
 /**
- * /v1/snapshot: a datacenter as one archive, and an archive as a datacenter. Both are streams of any length.
+ * /v1/snapshot: saves and restores a datacenter's snapshot. Both directions stream, with no size limit on the request.
  */
 import { pipeline } from 'node:stream'
 import { bareAnswer, DEFAULT_POLICY_HEADER } from '../http/answer.ts'
@@ -27,7 +27,7 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
         'Content-Type',
         'application/x-gzip',
       ])
-      // One that breaks off has no end, which its reader notices: the archive is whole or refused.
+      // An aborted stream has no terminator, so the client detects the truncation and rejects the archive.
       pipeline(archive, response, () => {})
     },
   }

@@ -1,8 +1,8 @@
 /**
- * /v1/internal/summary: services, instances and nodes with their health in numbers, so that a page with all of them needs
- * one small answer; and which of them fail.
+ * /v1/internal/summary: services, instances and nodes with their health counts, and the failing ones. A page that lists
+ * all of them then needs only one small response.
  *
- * `?about=web` (as often as wanted) narrows services to those of that name and those that call them.
+ * `?about=web` (repeatable) limits the services to the named ones and their callers.
  */
 import {
   type CheckServiceNode,
@@ -36,12 +36,12 @@ interface ServiceSummary extends CheckCounts {
   readonly Name: string
   readonly Kind: string
   readonly Tags: readonly string[]
-  /** Who registered it: `kubernetes`, or nobody that says so. */
+  /** The systems that registered the service, such as `kubernetes`, if they identify themselves. */
   readonly ExternalSources: readonly string[]
   readonly InstanceCount: number
-  /** Whether a sidecar stands beside any of its instances. */
+  /** Whether any of its instances has a sidecar. */
   readonly ConnectedWithProxy: boolean
-  /** Whom its sidecars are registered to call; an empty datacenter is their own. */
+  /** The upstreams that its sidecars are registered with. An empty datacenter means their own. */
   readonly Calls: readonly Called[]
 }
 
@@ -97,7 +97,7 @@ function summarizeServices(instances: readonly CheckServiceNode[]): readonly Ser
   }))
 }
 
-/** Returns the services with these names and those that call them; all services where no names are given. */
+/** Returns the named services and their callers, or all services if no names are given. */
 function about(names: readonly string[], services: readonly ServiceSummary[]): readonly ServiceSummary[] {
   if (names.length === 0) return services
   return services.filter(({ Name, Calls }) => [{ Name }, ...Calls].some((each) => names.includes(each.Name)))
@@ -115,7 +115,7 @@ function summarizeInstance({ Node, Service, Checks }: CheckServiceNode): object 
   }
 }
 
-/** The services that sidecars call, each once. */
+/** Returns the distinct upstream services of the sidecars. */
 function callsOf(sidecars: readonly ConnectProxyConfig[]): readonly Called[] {
   const calls = sidecars
     .flatMap(({ Upstreams }) => Upstreams ?? [])
@@ -129,7 +129,7 @@ function summarizeNode({ ID, Node, Address, Services, Checks }: NodeInfo): objec
   return { ID, Node, Address, ServerPort, ServiceCount: Services?.length ?? 0, ...countChecks([Checks]) }
 }
 
-/** Services with critical checks, and nodes with critical checks that belong to no service; those with the most first. */
+/** Lists the services with critical checks and the nodes with critical node checks, most failures first. */
 function summarizeFailing(critical: readonly HealthCheck[]): readonly object[] {
   const groups = Map.groupBy(critical, ({ ServiceName, Node }) => (ServiceName === '' ? `/${Node}` : ServiceName))
   return [...groups.values()]

@@ -1,6 +1,6 @@
 /**
- * /v1/internal/troubleshoot and /v1/internal/proxies: why a call works or does not, where calls of a service go, and which
- * proxies get their configuration here. Answered as far as the token may see.
+ * /v1/internal/troubleshoot and /v1/internal/proxies: diagnoses a call between services, explains a service's routing,
+ * and lists the connected proxies. Results are filtered by ACLs.
  */
 import { FEDERATION_STATUS, type FederationStatus } from '#client'
 import { ProxiesRequest, ProxyStatus, SilentServer } from '#codec'
@@ -21,7 +21,7 @@ export function troubleshootRoutes(context: RouteContext, agent: AgentPort): Rou
   ]
 }
 
-/** `?service=` leaves the proxies that speak for one service. */
+/** Lists the connected proxies. `?service=` limits them to one service. */
 function proxiesHandler(agent: AgentPort): Handler {
   return call(async (request) => {
     const args = ProxiesRequest.of({ Datacenter: request.datacenter, Service: request.query.get('service') ?? '' })
@@ -35,7 +35,10 @@ function proxiesHandler(agent: AgentPort): Handler {
   })
 }
 
-/** `?source=` calls `?destination=`, which `?target=` may say the datacenter of; `method`, `path` and `header` are for HTTP. */
+/**
+ * Diagnoses a call from `?source=` to `?destination=`, optionally in the datacenter `?target=`. `method`, `path` and
+ * `header` describe an HTTP request.
+ */
 function callHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
     const { query } = request
@@ -55,7 +58,7 @@ function callHandler(context: RouteContext, agent: AgentPort): Handler {
   })
 }
 
-/** The chain of a service, as `?source=` gets it. */
+/** Explains a service's discovery chain as it applies to `?source=`. */
 function chainHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
     const question = {
@@ -78,7 +81,7 @@ function required(query: URLSearchParams, name: string): string {
   return value
 }
 
-/** Headers as they are written in requests. @throws BAD_PARAMETER */
+/** Parses headers in "name: value" form. @throws BAD_PARAMETER */
 function headersIn(texts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const pairs = texts.map((text) => {
     const [, name = '', value = ''] = /^([^:]+):[ \t]*(.*)$/s.exec(text) ?? []

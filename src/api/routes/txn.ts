@@ -1,7 +1,7 @@
 /**
- * /v1/txn: several operations at once. One that only reads says how fresh its answer is.
+ * /v1/txn: atomic transactions. The response to a read-only transaction includes freshness headers.
  *
- * Sessions are not among the operations here, as they are not in Consul's HTTP API; over RPC they are.
+ * As in Consul, session operations are available over RPC but not in the HTTP API.
  */
 import { HanseError, messageOf } from '#base'
 import {
@@ -21,7 +21,7 @@ import { readOptions } from '../http/read-options.ts'
 import { call, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
-/** `limits.txn_max_req_len` where nothing else is set. */
+/** Default of `limits.txn_max_req_len`. */
 export const DEFAULT_TXN_MAX_BYTES = 524_288
 const CONFLICT = 409
 const NS_PER_MS = 1e6
@@ -77,7 +77,7 @@ function operationsOf(body: string): readonly TxnOp[] {
   }
 }
 
-/** Errors of other bodies begin with `Request decode failed`, those of a transaction do not. */
+/** Strips the `Request decode failed` prefix, which transaction errors do not have. */
 function bad(error: unknown): unknown {
   if (!(error instanceof HanseError)) return error
   return apiError('TXN_BODY', { problem: messageOf(error).replace('Request decode failed: ', '') }, error)

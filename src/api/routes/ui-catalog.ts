@@ -1,6 +1,6 @@
 /**
- * /v1/internal/ui/services, nodes, node, catalog-overview and gateway-services-nodes: the catalog as Consul's web interface
- * and tools like it ask for it.
+ * /v1/internal/ui/services, nodes, node, catalog-overview and gateway-services-nodes: the catalog views for Consul's
+ * web interface and similar tools.
  */
 import {
   CatalogSummary,
@@ -22,7 +22,7 @@ import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 import { SIDECAR, summarize } from './ui-summary.ts'
 
-/** @param domain - of the DNS names by which services are called through ingress gateways */
+/** @param domain - the DNS domain of ingress gateway service names */
 export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] {
   const services = readRoute(context, {
     operation: internal.serviceDump,
@@ -69,7 +69,7 @@ export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] 
   ]
 }
 
-/** A node with all that runs on it. Its checks show no tags as null, where other answers have []. */
+/** Converts a node with its services and checks. Empty check tags are null here, whereas other responses use []. */
 function nodeJson(info: NodeInfo): object {
   const checks = info.Checks?.map((check) => {
     const ServiceTags = check.ServiceTags?.length ? check.ServiceTags : null
@@ -121,7 +121,7 @@ function summaryOf({ name, instances, sidecars, isLinked }: GatheredService): ob
   }
 }
 
-/** The services behind a gateway, each once, though it may have several ports there. */
+/** Summarizes the services behind a gateway, once each even if a service has several ports there. */
 function behind(dump: NonNullable<IndexedServiceDump['Dump']>, domain: string): readonly object[] {
   const byName = Map.groupBy(dump, ({ Service }) => Service?.Service ?? '')
   return [...byName].map(([name, found]) => {
@@ -136,7 +136,7 @@ function behind(dump: NonNullable<IndexedServiceDump['Dump']>, domain: string): 
   })
 }
 
-/** Where a listener of an ingress gateway takes calls for a service: at its hosts, else at its name in DNS. */
+/** Returns the addresses at which an ingress listener serves a service: its hosts, or else its DNS name. */
 function addressesOf({ Hosts, Port }: GatewayService, dnsName: string): readonly string[] {
   const hosts = Hosts === null || Hosts.length === 0 ? [dnsName] : Hosts
   return hosts.map((host) => `${host}:${Port}`)

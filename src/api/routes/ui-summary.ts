@@ -1,23 +1,23 @@
 /**
- * A service as Consul's web interface is told of it: its instances and their health in numbers.
+ * The service summary for Consul's web interface: instance and health check counts.
  */
 import type { CheckServiceNode } from '#codec'
 
-/** The kind of instances that stand for others. */
+/** The service kind of sidecar proxies. */
 export const SIDECAR = 'connect-proxy'
 
 export interface Parts {
   readonly instances: readonly CheckServiceNode[]
-  /** The sidecars that stand for these instances, whose checks count too. */
+  /** The sidecars of these instances, whose checks are also counted. */
   readonly sidecars?: readonly CheckServiceNode[]
-  /** `host:port` where ingress gateways take calls for it. */
+  /** The `host:port` addresses at which ingress gateways serve the service. */
   readonly ingress?: readonly string[]
 }
 
-/** Makes the summary of a service; fields in the order in which Consul has them. */
+/** Builds a service summary, with the fields in Consul's order. */
 export function summarize(Name: string, { instances, sidecars = [], ingress = [] }: Parts): object {
   const all = [...instances, ...sidecars]
-  // A check of a node comes with each of its instances, and counts once.
+  // A node check appears with each instance on the node but is counted once.
   const checks = new Map(all.flatMap(({ Checks }) => Checks ?? []).map((one) => [`${one.Node} ${one.CheckID}`, one]))
   const count = (state: string) => [...checks.values()].filter(({ Status }) => Status === state).length
   const Kind = instances[0]?.Service?.Kind ?? ''
@@ -38,7 +38,7 @@ export function summarize(Name: string, { instances, sidecars = [], ingress = []
   }
 }
 
-/** Texts in order, each once; null for none, as in Consul. */
+/** Returns the sorted distinct strings, or null for none, as in Consul. */
 function distinct(texts: readonly string[]): readonly string[] | null {
   const all = [...new Set(texts)].filter((text) => text !== '').sort()
   return all.length === 0 ? null : all

@@ -1,5 +1,6 @@
 /**
- * /v1/internal/ui/service-topology and gateway-intentions: who calls a service, whom it calls, and whether that is allowed.
+ * /v1/internal/ui/service-topology and gateway-intentions: a service's upstreams and downstreams, and whether
+ * intentions allow each.
  */
 import {
   IntentionDecisionSummary,
@@ -15,7 +16,7 @@ import type { Handler, Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 import { SIDECAR, summarize } from './ui-summary.ts'
 
-/** Kinds of services that have a topology; the first are ordinary services. */
+/** The service kinds that have a topology. The empty kind is a typical service. */
 const KINDS = ['', 'ingress-gateway']
 
 export function uiTopologyRoutes(context: RouteContext): Route[] {
@@ -49,7 +50,7 @@ function topologyHandler(context: RouteContext): Handler {
   })
 }
 
-/** One summary for each service, over its instances and the sidecars that stand for them. */
+/** Returns one summary per service, covering its instances and their sidecars. */
 function neighbours(
   instances: ServiceTopology['Upstreams'] | undefined,
   sources: ServiceTopology['UpstreamSources'] | undefined,

@@ -1,9 +1,8 @@
 /**
- * Snapshots: this datacenter as one archive, and one archive as this datacenter; or the same of another one.
+ * Saves a datacenter to a snapshot archive and restores it from one, locally or in another datacenter.
  *
- * No operation of the table, because they are streams. What is saved is gathered on disk first, so that whoever reads it
- * slowly holds up no write; what is restored is gathered and checked whole before anything is changed, so that a bad
- * archive changes nothing.
+ * Snapshots are streams, so they are not in the operation registry. A save is spooled to disk first, so that a slow
+ * reader does not block writes. A restore is spooled and fully verified first, so that a bad archive changes nothing.
  */
 import { createHash } from 'node:crypto'
 import { tmpdir } from 'node:os'
@@ -27,7 +26,7 @@ import type { Rights } from '../rights.ts'
 import { askSnapshot, type SavedSnapshot } from './snapshot-call.ts'
 import { Run, watched } from './snapshot-run.ts'
 
-/** Snapshots that are saved or restored at a time. */
+/** Maximum concurrent saves and restores. */
 export const MAX_SNAPSHOTS = 2
 
 export interface SnapshotsDependencies {
@@ -37,22 +36,22 @@ export interface SnapshotsDependencies {
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
-  /** Where the records are kept meanwhile. */
+  /** Directory for the spool files. */
   readonly directory: string | undefined
-  /** Returns the rights that a token has by what the store says now. @throws HanseError ACL_NOT_FOUND */
+  /** Resolves a token's permissions after catching up with the store. @throws HanseError ACL_NOT_FOUND */
   readonly rightsOf: (token: string) => Promise<Rights>
-  /** The token as another datacenter may see it. */
+  /** Returns the token to forward to another datacenter. */
   readonly forwarded: (token: string) => string
 }
 
 export interface SnapshotOptions {
-  /** The datacenter that is meant; when it is empty, it is this one. */
+  /** The target datacenter; empty for the local datacenter. */
   readonly datacenter: string
   readonly token: string
   readonly signal?: AbortSignal | undefined
 }
 
-/** Saves and restores datacenters, a few at a time. */
+/** Saves and restores snapshots, with limited concurrency. */
 export class Snapshots {
   readonly #dependencies: SnapshotsDependencies
   #running = 0
@@ -62,9 +61,9 @@ export class Snapshots {
   }
 
   /**
-   * Saves everything of a datacenter, as of one index.
+   * Saves a datacenter's entire state at a single index.
    *
-   * @throws HanseError PERMISSION_DENIED, SNAPSHOT_BUSY, SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE; of another datacenter
+   * @throws HanseError PERMISSION_DENIED, SNAPSHOT_BUSY, SNAPSHOT_TOO_LARGE, SNAPSHOT_NO_SPACE; for another datacenter
    *   REMOTE_ERROR, NO_PATH_TO_DATACENTER and others
    */
   async save(options: SnapshotOptions): Promise<SavedSnapshot> {
@@ -97,10 +96,10 @@ export class Snapshots {
   }
 
   /**
-   * Puts a snapshot in the place of everything in a datacenter. Resolves when the tables hold it.
+   * Replaces a datacenter's entire state with a snapshot. Resolves once the in-memory tables reflect it.
    *
-   * @throws HanseError PERMISSION_DENIED, SNAPSHOT_…, STORE_…; nothing was changed then, except that after STORE_FAILED it
-   *   is unknown
+   * @throws HanseError PERMISSION_DENIED, SNAPSHOT_…, STORE_…; the state is then unchanged, except after STORE_FAILED,
+   *   where the outcome is unknown
    */
   async restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
     const elsewhere = this.#elsewhere(options, SNAPSHOT_OP.restore)
@@ -113,7 +112,7 @@ export class Snapshots {
     try {
       const { state, log, metrics } = this.#dependencies
       const meta = await this.#gather(run, archive)
-      // That can have taken long enough to lose the right.
+      // The token may have lost its permission during the upload.
       await this.#authorize(options)
       await state.restore(recordsOf(run.spool), meta.Index)
       metrics.count('hanse.snapshot.restored')
@@ -146,7 +145,7 @@ export class Snapshots {
     return Promise.race([reading, gaveUp.promise])
   }
 
-  /** The request for the datacenter that has to do it, if it is not this one. */
+  /** Returns the request to forward, or undefined if the target is this datacenter. */
   #elsewhere({ datacenter, token }: SnapshotOptions, Op: number): SnapshotRequest | undefined {
     if (datacenter === '' || datacenter === this.#dependencies.datacenter) return undefined
     return SnapshotRequest.of({ Datacenter: datacenter, Op, Token: this.#dependencies.forwarded(token) })
@@ -174,7 +173,7 @@ export class Snapshots {
 }
 
 const tooLarge = () => snapshotError('SNAPSHOT_TOO_LARGE', { what: 'the datacenter', limitBytes: MAX_STATE_BYTES })
-const idle = (who: string) => snapshotError('SNAPSHOT_DAMAGED', { reason: `its ${who} stood still for too long` })
+const idle = (who: string) => snapshotError('SNAPSHOT_DAMAGED', { reason: `its ${who} stalled for too long` })
 
 function checkRecord(check: RecordCheck, record: SnapshotRecord): void {
   try {
