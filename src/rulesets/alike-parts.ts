@@ -1,16 +1,14 @@
 /**
- * Gathers what sidecars have in common that are registered alike, as those of all instances of a service are: everything but what is
- * about the one sidecar.
+ * Watches the inputs that are shared by sidecars with equivalent registrations, such as all sidecars of one service.
  *
- * | part | is made from |
- * | --- | --- |
- * | defaults | the registration; proxy-defaults, service-defaults |
- * | questions about upstreams | the registration, defaults, trust domain |
- * | what may be called unnamed | see transparent-parts.ts |
- * | upstreams | the questions; see upstream-parts.ts |
- * | intentions | those about the service; the issuers of tokens that they name |
- * | mesh | the config entry of this name |
- * | leaf, authority | this server's certificates |
+ * Each input and what it depends on:
+ * - defaults: the registration, proxy-defaults, service-defaults
+ * - upstream queries: the registration, defaults, trust domain
+ * - implicit upstreams: see transparent-parts.ts
+ * - upstreams: the queries; see upstream-parts.ts
+ * - intentions: the intentions for the service, and the JWT providers that they reference
+ * - mesh: the `mesh` config entry
+ * - leaf certificate and CA roots: this server's certificates
  */
 import { trustDomainOf } from '#ca'
 import {
@@ -43,7 +41,7 @@ import { DerivedPart, type Endable, type TablePart } from './parts.ts'
 import { TransparentParts } from './transparent-parts.ts'
 import { UpstreamParts } from './upstream-parts.ts'
 
-/** The names of those whose tokens intentions ask for, each once. */
+/** Returns the distinct names of the JWT providers that the intentions reference. */
 export function providersOf(intentions: readonly Intention[]): readonly string[] {
   const requirements = intentions.flatMap(({ JWT, Permissions }) => [
     JWT,
@@ -52,7 +50,7 @@ export function providersOf(intentions: readonly Intention[]): readonly string[]
   return [...new Set(requirements.flatMap((each) => each?.Providers ?? []).flatMap((each) => each?.Name ?? []))]
 }
 
-/** What stays the same object while nothing changes but the endpoints of upstreams. */
+/** The service-level inputs. Keeps its object identity while only upstream endpoints change. */
 interface Said {
   readonly authority: StoredRoots | undefined
   readonly trustDomain: string
@@ -61,23 +59,26 @@ interface Said {
   readonly jwtProviders: readonly JwtProvider[]
   readonly mesh: Mesh | undefined
   readonly leaf: RulesetLeaf
-  /** Upstreams whose chain is invalid, or whose instances another datacenter does not show to the proxy's token. */
+  /**
+   * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
+   * datacenter.
+   */
   readonly unseen: readonly string[]
 }
 
-/** What such sidecars have in common; the same object until something changes. */
+/** The current shared inputs. Keeps its object identity until something changes. */
 export interface Alike {
   readonly said: Said
   readonly upstreams: readonly BuiltUpstream[]
   readonly transparent: TransparentInputs | undefined
 }
 
-/** The parts that a sidecar has in common with those that are registered alike. */
+/** Returns a reference to the inputs that a sidecar shares with equivalently registered sidecars. */
 export function alikeParts(
   factory: PartFactory,
   { Proxy: own }: NodeService,
 ): Pick<PartUse<AlikeParts>, 'part' | 'end'> {
-  // All of a registration that decides about them.
+  // The registration fields that the shared inputs depend on.
   const { DestinationServiceName, Mode, MeshGateway, Upstreams } = own
   const said = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
   const key = JSON.stringify(said, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
@@ -86,7 +87,7 @@ export function alikeParts(
   return factory.common(`sidecars ${key}`, make)
 }
 
-/** What all such sidecars use. */
+/** Watches and memoizes the inputs of a group of equivalently registered sidecars. */
 export class AlikeParts implements Endable {
   readonly #datacenter: string
   readonly #proxy: NodeService
@@ -102,7 +103,7 @@ export class AlikeParts implements Endable {
   readonly #transparent: TransparentParts
   readonly #leafs: LeafParts
 
-  /** @param proxy - what they say of whom they stand for and call */
+  /** @param proxy - the registration fields that the group shares: its service and upstreams */
   constructor(asker: PartFactory, proxy: NodeService, onChange: () => void) {
     this.#datacenter = asker.here.datacenter
     this.#proxy = proxy
@@ -120,7 +121,7 @@ export class AlikeParts implements Endable {
     this.#leafs = new LeafParts(factory)
   }
 
-  /** @throws CA_NOT_READY while there is no authority */
+  /** @throws CA_NOT_READY until the CA is initialized */
   get(): Promise<Alike> {
     return this.#building.get(() => this.#build())
   }
@@ -157,7 +158,7 @@ export class AlikeParts implements Endable {
     return { said, upstreams, transparent }
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     const tables = [this.#authority, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
     for (const part of [...tables, this.#upstreams, this.#transparent, this.#leafs]) part.end()

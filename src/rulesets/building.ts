@@ -1,14 +1,14 @@
 /**
- * How what is built of parts is kept until one of them changes.
+ * Memoizes the result of an asynchronous build until it is invalidated.
  */
 
-/** Something that takes a while to build. It is built one at a time, since each building uses the same parts. */
+/** A memoized asynchronous build. Builds run one at a time, because they share the same watches. */
 export class Building<T> {
   #built: Promise<T> | undefined
-  /** The end of the last building. */
+  /** Settles when the most recent build has finished. */
   #last: Promise<unknown> = Promise.resolve()
 
-  /** What is built of the parts of this moment. What fails is built again. */
+  /** Returns the cached result, or starts a build. A failed build is not cached. */
   get(build: () => Promise<T>): Promise<T> {
     if (this.#built) return this.#built
     const built = this.#last.then(build)
@@ -19,7 +19,7 @@ export class Building<T> {
     return built
   }
 
-  /** A part has changed. */
+  /** Invalidates the result after an input has changed. */
   change(): void {
     this.#built = undefined
   }

@@ -1,9 +1,9 @@
 /**
- * Parts that several rulesets have in common, such as the instances of a service that many call: each is there once.
+ * Reference-counted watches that several proxy configs share, such as the instances of a service with many callers.
  */
 import type { Endable } from './parts.ts'
 
-/** One use of a part. There are many, so each keeps nothing that the part is made from. */
+/** One reference to a shared watch. References are numerous, so they retain none of the watch's inputs. */
 export class PartUse<P extends Endable> implements Endable {
   readonly part: P
   readonly onChange: () => void
@@ -26,14 +26,14 @@ interface Common<P extends Endable> {
   readonly leave: (use: PartUse<P>) => void
 }
 
-/** Keeps each part for as long as a ruleset uses it. */
+/** Keeps each shared watch alive for as long as a proxy config references it. */
 export class CommonParts<P extends Endable> {
   readonly #all = new Map<string, Common<P>>()
 
   /**
-   * @param key - says all that the part is made from
-   * @param onChange - called when the part has changed
-   * @param make - called when nobody uses the part yet
+   * @param key - must identify all inputs of the watch
+   * @param onChange - called when the watched value changes
+   * @param make - creates the watch if this is the first reference
    */
   use(key: string, onChange: () => void, make: (onChange: () => void) => P): PartUse<P> {
     const { part, uses, leave } = this.#all.get(key) ?? this.#make(key, make)

@@ -1,40 +1,48 @@
 /**
- * What every ruleset is made with: where this server is, the tables, and the operations that other datacenters answer too.
+ * Dependencies of the proxy config watcher: this server's identity, its state, and the RPC operations that can be
+ * forwarded to other datacenters.
  */
 import type { Clock, Logger, Random } from '#base'
 import type { IssuedCert } from '#codec'
 import type { Endpoints } from '#endpoints'
 import type { State } from '#state'
 
-/** The server that makes rulesets. */
+/** The server that builds proxy configs. */
 export interface RulesetServer {
   readonly datacenter: string
-  /** The DNS domain of servers' names. */
+  /** The DNS domain in the servers' names. */
   readonly domain: string
-  /** The node of a proxy that is asked for without one. */
+  /** The default node for a proxy that specifies none. */
   readonly nodeName: string
-  /** Whether a call is allowed that no intention is about. */
+  /** Whether a connection is allowed if no intention matches. */
   readonly defaultAllow: boolean
 }
 
-/** The certificates of services, made and renewed by this server. */
+/** Leaf certificates of services, issued and renewed by this server. */
 export interface LeafSource {
-  /** The leaf of a service, once its index is above `minIndex`, or the current one when the wait is over. */
+  /**
+   * Blocking query for a service's leaf certificate: resolves when its index exceeds `minIndex`, or with the current
+   * leaf on timeout.
+   */
   get(
     service: string,
     options: { readonly minIndex: number; readonly waitMs: number; readonly signal: AbortSignal },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
 }
 
-/** Told which sidecars of this server's own node follow their rulesets. */
+/** Tracks which sidecars on this server's node are watching their proxy config. */
 export interface Presence {
-  /** A sidecar asks for its ruleset, and may have it. @returns what to call when its question is over */
+  /**
+   * Called when an authorized sidecar requests its proxy config.
+   *
+   * @returns a function to call when the request finishes
+   */
   asks(proxyId: string): () => void
-  /** A sidecar says that it stops. Resolves when the catalog knows. */
+  /** Called when a sidecar reports that it is shutting down. Resolves when the catalog is updated. */
   stops(proxyId: string): Promise<void>
 }
 
-/** What the parts of rulesets are read from. */
+/** The sources that proxy config inputs are read from. */
 export interface RulesetDependencies {
   readonly state: State
   readonly endpoints: Endpoints

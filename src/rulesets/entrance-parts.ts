@@ -1,12 +1,11 @@
 /**
- * Gathers what one ingress or API gateway must know.
+ * Watches the inputs of one ingress or API gateway and builds its proxy config.
  *
- * | part | is made from |
- * | --- | --- |
- * | defaults | proxy-defaults, service-defaults |
- * | the plan: listeners, questions about services | the registration, its config entries, defaults, trust domain |
- * | upstreams | the questions; see upstream-parts.ts |
- * | leaf, roots | this server's certificates; the authority |
+ * Each input and what it depends on:
+ * - defaults: proxy-defaults, service-defaults
+ * - plan (listeners and upstream queries): the registration, the gateway's config entries, defaults, trust domain
+ * - upstreams: the queries; see upstream-parts.ts
+ * - leaf certificate and roots: this server's certificates and the CA
  */
 import { trustDomainOf } from '#ca'
 import type { Mesh, ServiceConfigResponse } from '#codec'
@@ -27,7 +26,7 @@ import type { PartFactory } from './part-factory.ts'
 import type { TablePart } from './parts.ts'
 import { UpstreamParts } from './upstream-parts.ts'
 
-/** The parts of one ruleset of an ingress or API gateway. */
+/** The watches for one ingress or API gateway. */
 export class EntranceParts {
   readonly #factory: PartFactory
   readonly #authority: TablePart<StoredRoots | undefined>
@@ -47,7 +46,7 @@ export class EntranceParts {
     this.#leafs = new LeafParts(factory)
   }
 
-  /** @throws CA_NOT_READY while there is no authority */
+  /** @throws CA_NOT_READY until the CA is initialized */
   async build(kind: EntranceRuleset['Kind'], { node, service: proxy }: ServiceInstance): Promise<EntranceRuleset> {
     const { datacenter } = this.#factory.here
     const authority = this.#authority.get([], (tx) => tx.caRoots())
@@ -65,7 +64,7 @@ export class EntranceParts {
     return { ...ruleset, Unsupported: [...ruleset.Unsupported, ...this.#upstreams.unseen] }
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     const tables = [this.#authority, this.#defaults, this.#mesh, this.#plan]
     for (const part of [...tables, this.#upstreams, this.#leafs]) part.end()

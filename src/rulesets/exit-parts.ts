@@ -1,14 +1,14 @@
 /**
- * Gathers what one terminating gateway must know.
+ * Watches the inputs of one terminating gateway and builds its proxy config.
  *
- * | part | is made from |
- * | --- | --- |
- * | defaults | proxy-defaults, service-defaults |
- * | links | the config entry of the gateway |
- * | a service | its link, its config entries, intentions about it, its instances, its leaf |
+ * Each input and what it depends on:
+ * - defaults: proxy-defaults, service-defaults
+ * - links: the gateway's config entry
+ * - each linked service: its link, config entries, intentions, instances and leaf certificate
  *
- * The gateway takes calls in the name of each service, with its key. It gets those alone that its token may write, as the
- * public documentation of terminating gateways asks for; the others are named as what is not done.
+ * The gateway terminates mTLS for each service with that service's private key. It therefore gets only the services for
+ * which its token has `service:write`, as the public documentation of terminating gateways requires. The others are
+ * listed in `Unsupported`.
  */
 import { trustDomainOf } from '#ca'
 import {
@@ -41,7 +41,7 @@ import { subsetInstances } from './subset-instances.ts'
 
 const KIND = 'terminating-gateway'
 
-/** What config entries say of one service. */
+/** The settings of one linked service from config entries. */
 interface Said {
   readonly protocol: string
   readonly destination: ServiceDefaults['Destination']
@@ -50,7 +50,7 @@ interface Said {
   readonly jwtProviders: readonly JwtProvider[]
 }
 
-/** The parts of one terminating gateway's ruleset. */
+/** The watches for one terminating gateway. */
 export class ExitParts {
   readonly #factory: PartFactory
   readonly #authority: TablePart<StoredRoots | undefined>
@@ -58,7 +58,7 @@ export class ExitParts {
   readonly #links: TablePart<readonly GatewayService[]>
   readonly #mesh: TablePart<Mesh | undefined>
   readonly #leafs: LeafParts
-  /** All by the service's name. */
+  /** These three are keyed by service name. */
   readonly #said = new NamedParts<TablePart<Said>>()
   readonly #instances = new NamedParts<FollowedPart<IndexedCheckServiceNodes>>()
   readonly #services = new NamedParts<DerivedPart<ExitService>>()
@@ -72,7 +72,7 @@ export class ExitParts {
     this.#leafs = new LeafParts(factory)
   }
 
-  /** @throws CA_NOT_READY while there is no authority */
+  /** @throws CA_NOT_READY until the CA is initialized */
   async build({ node, service: proxy }: ServiceInstance): Promise<ExitRuleset> {
     const authority = this.#authority.get([], (tx) => tx.caRoots())
     const trustDomain = trustDomainOf(authority?.ClusterID ?? '')
@@ -92,11 +92,13 @@ export class ExitParts {
       ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
       mesh: this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh')),
       roots: (authority?.Roots ?? []).map(({ RootCert }) => RootCert),
-      unsupported: foreign.map(({ Service }) => `service "${Service.Name}": the gateway's token may not write it`),
+      unsupported: foreign.map(
+        ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,
+      ),
     })
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     const named = [this.#said, this.#instances, this.#services, this.#leafs]
     for (const part of [this.#authority, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
@@ -115,7 +117,7 @@ export class ExitParts {
       .of(Name, () => new DerivedPart())
       .get([link, trustDomain, said, leaf, Nodes], () => {
         const subsets = said.resolver?.Subsets ?? {}
-        // Who asks for no subset gets the one that the resolver says.
+        // A request without a subset gets the resolver's default subset.
         const wanted = [['', subsets[said.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
         const instances = wanted.map(([subset, part]) => ({
           subset,

@@ -1,19 +1,23 @@
 /**
- * Which proxies have the ruleset that this server made for them: they ask again with its hash, and wait for another.
+ * Tracks the proxies that are watching their config on this server, that is, waiting in a blocking query with the hash
+ * of their current config.
  */
 import type { Clock, Timer } from '#base'
 import type { ProxyRuleset } from '#mesh'
 
-/** Longer than the longest pause between two questions of a proxy that may ask. */
+/**
+ * How long a proxy stays listed after its last request. Longer than an authorized proxy's longest pause between
+ * requests.
+ */
 export const ABSENT_MS = 15_000
 
-/** A proxy that follows this server, and what it has. */
+/** A proxy that is watching this server, and its current config. */
 export interface RulesetFollower {
   readonly id: string
   readonly node: string
   readonly sinceMs: number
   readonly ruleset: ProxyRuleset
-  /** An Envoy is connected only for as long as it has a stream, whatever is listed here. */
+  /** An Envoy is connected only while its xDS stream is open, even if it is still listed here. */
   readonly isEnvoy: boolean
 }
 
@@ -36,7 +40,11 @@ export class Following {
     return [...this.#followers.values()]
   }
 
-  /** A proxy has a ruleset, and waits for the next. @returns what to call when its question is over */
+  /**
+   * Records that a proxy has this config and is waiting for the next.
+   *
+   * @returns a function to call when the request finishes
+   */
   waits(id: string, node: string, ruleset: ProxyRuleset, isEnvoy = false): () => void {
     const key = keyOf(id, node)
     const known = this.#followers.get(key)
@@ -60,7 +68,7 @@ export class Following {
     }
   }
 
-  /** A proxy says that it stops. */
+  /** Removes a proxy that reports that it is shutting down. */
   stops(id: string, node: string): void {
     const key = keyOf(id, node)
     this.#followers.get(key)?.timer?.cancel()

@@ -1,13 +1,13 @@
 /**
- * Gathers what one mesh gateway must know.
+ * Watches the inputs of one mesh gateway and builds its proxy config.
  *
- * | part | is made from |
- * | --- | --- |
- * | trust domain | the authority |
- * | defaults | proxy-defaults, service-defaults |
- * | servers | the health of the service `consul` |
- * | gateways | the federation states of all datacenters |
- * | a service, its subsets | health of its sidecars, native instances, terminating gateways; its resolver; the trust domain |
+ * Each input and what it depends on:
+ * - trust domain: the CA
+ * - defaults: proxy-defaults, service-defaults
+ * - servers: the health of the `consul` service
+ * - gateways: the federation states of all datacenters
+ * - each service and its subsets: the health of its sidecars, native instances and terminating gateways; its resolver;
+ *   the trust domain
  */
 import { foldCase } from '#base'
 import { trustDomainOf } from '#ca'
@@ -41,10 +41,9 @@ import { subsetInstances } from './subset-instances.ts'
 
 /** The service that servers are registered as. */
 const SERVERS = 'consul'
-/** Leads to services outside of the mesh. */
 const EXIT = 'terminating-gateway'
 
-/** The parts of one mesh gateway's ruleset. */
+/** The watches for one mesh gateway. */
 export class GatewayParts {
   readonly #factory: PartFactory
   readonly #authority: TablePart<StoredRoots | undefined>
@@ -52,13 +51,13 @@ export class GatewayParts {
   readonly #resolvers: TablePart<readonly ServiceResolver[]>
   readonly #servers: FollowedPart<IndexedCheckServiceNodes>
   readonly #sidecars: FollowedPart<IndexedNodesWithGateways>
-  /** Instances that take calls of the mesh themselves, without a sidecar. */
+  /** Connect-native instances, which accept mesh connections without a sidecar. */
   readonly #natives: FollowedPart<IndexedNodesWithGateways>
-  /** The terminating gateways, and what they lead to. */
+  /** The terminating gateways. `#links` has their linked services. */
   readonly #exits: FollowedPart<IndexedNodesWithGateways>
   readonly #links: TablePart<readonly GatewayLink[]>
   readonly #gateways: FollowedPart<DatacenterIndexedCheckServiceNodes>
-  /** By the service's name. */
+  /** By service name. */
   readonly #services = new NamedParts<DerivedPart<readonly GatewayService[]>>()
 
   constructor(factory: PartFactory) {
@@ -80,7 +79,7 @@ export class GatewayParts {
     this.#gateways = factory.read(federationState.listMeshGateways, DCSpecificRequest.of({ Datacenter }))
   }
 
-  /** @throws what the questions are refused with */
+  /** @throws the error of a failed catalog query */
   async build({ node, service: proxy }: ServiceInstance): Promise<MeshGatewayRuleset> {
     const { datacenter, domain } = this.#factory.here
     const authority = this.#authority.get([], (tx) => tx.caRoots())
@@ -119,20 +118,20 @@ export class GatewayParts {
     })
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     const catalog = [this.#servers, this.#sidecars, this.#natives, this.#exits, this.#gateways]
     const tables = [this.#authority, this.#defaults, this.#resolvers, this.#links]
     for (const part of [...tables, ...catalog, this.#services]) part.end()
   }
 
-  /** Every service that can be called in the mesh, each followed by its subsets. */
+  /** Returns every service that is reachable in the mesh, each followed by its subsets. */
   #servicesOf(
     inMesh: readonly Called[],
     resolvers: readonly ServiceResolver[],
     trustDomain: string,
   ): readonly GatewayService[] {
-    // Names of services have no case, as in the catalog and in server names.
+    // Service names are case-insensitive, as in the catalog and in SNI.
     const spellings = new Map(inMesh.toReversed().map(({ service }) => [foldCase(service), service]))
     const byService = Map.groupBy(inMesh, ({ service }) => spellings.get(foldCase(service)) ?? service)
     byService.delete('')
@@ -152,7 +151,7 @@ export class GatewayParts {
   }
 }
 
-/** What takes calls to a service. */
+/** An instance that accepts mesh connections for a service. */
 interface Called {
   readonly service: string
   readonly instance: CheckServiceNode
@@ -170,14 +169,14 @@ function throughExits(exits: readonly CheckServiceNode[], links: readonly Gatewa
   )
 }
 
-/** A service as a whole, its subsets, and its named ports. */
+/** Returns the targets for a service as a whole, its subsets and its named ports. */
 function withSubsets(
   of: Pick<InstancesOf, 'datacenter' | 'trustDomain' | 'service'>,
   instances: readonly CheckServiceNode[],
   resolver: ServiceResolver | undefined,
 ): readonly GatewayService[] {
   const all = resolver?.Subsets ?? {}
-  // Who asks for no subset gets the one that the resolver says.
+  // A request without a subset gets the resolver's default subset.
   const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
   const whole = wanted.map(([subset, said]) =>
     buildGatewayService({

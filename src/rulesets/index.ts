@@ -1,5 +1,5 @@
 /**
- * rulesets/: all that one proxy of the catalog must know, gathered and kept up to date.
+ * rulesets/: watches the inputs of each proxy in the catalog and keeps its proxy config up to date.
  */
 export type { RulesetFollower } from './following.ts'
 export type { RulesetAnswer } from './kept-ruleset.ts'

@@ -1,5 +1,6 @@
 /**
- * The ruleset of one proxy, kept with its parts while somebody asks for it, and made anew when a part has changed.
+ * Caches one proxy's config and its watches while there are clients for it, and rebuilds the config when an input
+ * changes.
  */
 import { createHash } from 'node:crypto'
 import { meshError, type ProxyRuleset, rulesetJson } from '#mesh'
@@ -12,7 +13,7 @@ import { GatewayParts } from './gateway-parts.ts'
 import { PartFactory, type PartOwner, type RulesetCommons } from './part-factory.ts'
 import { SidecarParts } from './sidecar-parts.ts'
 
-/** A ruleset, and what tells it from others. It is the same object for as long as nothing has changed. */
+/** A proxy config and its content hash. Keeps its object identity until something changes. */
 export class RulesetAnswer {
   readonly ruleset: ProxyRuleset
   #json: unknown
@@ -22,20 +23,20 @@ export class RulesetAnswer {
     this.ruleset = ruleset
   }
 
-  /** The same value as JSON has it. */
+  /** The config as a JSON value. */
   get json(): unknown {
     this.#json ??= rulesetJson(this.ruleset)
     return this.#json
   }
 
-  /** Names the content: equal rulesets have the same one, on every server. */
+  /** A content hash: equal configs have the same hash on every server. */
   get hash(): string {
     this.#hash ??= createHash('sha256').update(JSON.stringify(this.json)).digest('hex').slice(0, 16)
     return this.#hash
   }
 }
 
-/** Makes the ruleset of one proxy for one token, as often as it changes. */
+/** Builds one proxy's config for one token, and rebuilds it after each change. */
 export class KeptRuleset {
   readonly #factory: PartFactory
   #sidecar: SidecarParts | undefined
@@ -46,7 +47,7 @@ export class KeptRuleset {
   readonly #building = new Building<RulesetAnswer>()
   readonly #waiting = new Set<() => void>()
 
-  /** @param asker - whose rights decide which instances the proxy is told of */
+  /** @param asker - the token whose permissions determine which instances the proxy sees */
   constructor(
     here: RulesetServer,
     dependencies: RulesetDependencies,
@@ -56,21 +57,29 @@ export class KeptRuleset {
     this.#factory = new PartFactory(here, dependencies, commons, { ...asker, onChange: () => this.#change() })
   }
 
-  /** The ruleset of this moment. @throws RULESET_INCOMPLETE, CA_NOT_READY, and what a part is refused with */
+  /**
+   * Returns the current config.
+   *
+   * @throws RULESET_INCOMPLETE, CA_NOT_READY, or the error of a failed watch
+   */
   get(proxy: ServiceInstance): Promise<RulesetAnswer> {
     if (proxy.service !== this.#proxy?.service || proxy.node !== this.#proxy.node) this.#building.change()
     this.#proxy = proxy
     return this.#building.get(() => this.#build(proxy))
   }
 
-  /** Calls back at each change. @returns what ends that */
+  /**
+   * Subscribes to changes.
+   *
+   * @returns a function that unsubscribes
+   */
   onChange(callback: () => void): () => void {
     const each = () => callback()
     this.#waiting.add(each)
     return () => this.#waiting.delete(each)
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     for (const parts of [this.#sidecar, this.#gateway, this.#entrance, this.#exit]) parts?.end()
   }
@@ -102,7 +111,7 @@ export class KeptRuleset {
       this.#exit ??= new ExitParts(this.#factory)
       return this.#exit.build(proxy)
     }
-    const what = `it is registered with kind "${Kind}", and only proxies and gateways have one`
+    const what = `it is registered with kind "${Kind}", which is not a proxy or gateway`
     throw meshError('RULESET_INCOMPLETE', { proxy: ID, what })
   }
 }

@@ -1,16 +1,16 @@
 /**
- * The certificates that a proxy shows: followed for as long as it speaks for their services.
+ * Watches the leaf certificates of the services that a proxy represents.
  */
 import type { RulesetLeaf } from '#mesh'
 import type { PartFactory } from './part-factory.ts'
 import { type FollowedPart, NamedParts } from './parts.ts'
 
-/** How long a first leaf may take before the proxy is told to ask again. */
+/** How long to wait for the first leaf before the proxy is told to retry. */
 const FIRST_LEAF_MS = 10_000
-/** How long a question for the next leaf waits. */
+/** Wait time of the blocking query for a renewed leaf. */
 const NEXT_LEAF_MS = 300_000
 
-/** The leafs of one proxy's services. */
+/** The leaf certificate watches of one proxy. */
 export class LeafParts {
   readonly #factory: PartFactory
   /** By service. */
@@ -20,12 +20,16 @@ export class LeafParts {
     this.#factory = factory
   }
 
-  /** Follows the leafs of these services and of no others. */
+  /** Stops watching the leaves of all other services. */
   keepOnly(services: Iterable<string>): void {
     this.#leafs.keepOnly(services)
   }
 
-  /** The leaf of a service. @throws CA_NOT_READY while there is no authority */
+  /**
+   * Returns a service's leaf certificate.
+   *
+   * @throws CA_NOT_READY until the CA is initialized
+   */
   get(service: string): Promise<RulesetLeaf> {
     const { leafs } = this.#factory.dependencies
     const part = this.#leafs.of(service, () =>
@@ -39,7 +43,7 @@ export class LeafParts {
     return part.get()
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     this.#leafs.end()
   }

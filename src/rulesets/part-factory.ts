@@ -1,6 +1,6 @@
 /**
- * Makes the parts of one proxy's ruleset. Operations are asked with the proxy's own token, so that it is told of no instance
- * which it could not read by itself.
+ * Creates the watches for one proxy's config. Operations are called with the proxy's own token, so that the config
+ * never contains an instance that the proxy could not read itself.
  */
 import { type Logger, messageOf } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
@@ -10,11 +10,11 @@ import { CommonParts, type PartUse } from './common-parts.ts'
 import type { RulesetDependencies, RulesetServer } from './dependencies.ts'
 import { type Ask, type Endable, type FollowedPart, FollowedQuestion, TablePart } from './parts.ts'
 
-/** How long one question waits for a change. */
+/** Wait time of each blocking query. */
 const WAIT_MS = 300_000
 const NS_PER_MS = 1e6
 
-/** What the rulesets of a server have in common. */
+/** The watches that all proxy configs on a server share. */
 export interface RulesetCommons {
   readonly answers: CommonParts<FollowedPart<unknown>>
   readonly chains: CommonParts<CommonChain>
@@ -27,17 +27,20 @@ export const rulesetCommons = (): RulesetCommons => ({
   parts: new CommonParts(),
 })
 
-/** For whom the parts of a ruleset are made. */
+/** The token that watches run with, and the callback that they notify. */
 export interface PartOwner {
   readonly token: string
-  /** Names what the token allows. */
+  /** Identifies the token's permissions. */
   readonly rightsKey: string
   readonly onChange: () => void
 }
 
 type Compile = (tx: ReadTx) => CompiledDiscoveryChain
 
-/** A discovery chain that proxies share. Invalid entries of one upstream must not hold back a proxy's intentions. */
+/**
+ * A discovery chain that proxies share. Invalid entries for one upstream must not delay updates to a proxy's
+ * intentions.
+ */
 class CommonChain implements Endable {
   readonly #part: TablePart<CompiledDiscoveryChain>
   readonly #log: Logger
@@ -49,10 +52,10 @@ class CommonChain implements Endable {
   }
 
   /**
-   * The chain, or its last valid version.
+   * Returns the chain, or its last valid version.
    *
-   * @param compile - called when there is no chain, or an entry has changed that it was compiled from
-   * @param placeholder - called when that throws, and there is no valid version
+   * @param compile - called if no chain is cached, or if a config entry that it depends on has changed
+   * @param placeholder - called if `compile` throws and there is no earlier valid version
    */
   get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
     return this.#part.get([], (tx) => {
@@ -73,10 +76,10 @@ class CommonChain implements Endable {
   }
 }
 
-/** The chain of an upstream. */
+/** A reference to an upstream's shared chain. */
 export type ChainPart = PartUse<CommonChain>
 
-/** The answer to a read that others may have asked, too. */
+/** A reference to a blocking query that may be shared with other proxies. */
 class CommonAnswer<R> implements FollowedPart<R> {
   readonly #use: PartUse<FollowedPart<unknown>>
 
@@ -85,7 +88,7 @@ class CommonAnswer<R> implements FollowedPart<R> {
   }
 
   get(): Promise<R> {
-    // The operation is in the part's key, and decides what its answers are.
+    // The cast is safe: the key includes the operation, which determines the result type.
     return this.#use.part.get() as Promise<R>
   }
 
@@ -98,7 +101,7 @@ class CommonAnswer<R> implements FollowedPart<R> {
   }
 }
 
-/** Makes parts that all tell the same function of their changes. */
+/** Creates watches that all notify the same change callback. */
 export class PartFactory {
   readonly here: RulesetServer
   readonly dependencies: RulesetDependencies
@@ -112,15 +115,15 @@ export class PartFactory {
     this.#owner = owner
   }
 
-  /** Makes a part that is read from this server's tables. */
+  /** Creates a watch on this server's state. */
   table<T>(): TablePart<T> {
     return new TablePart(this.dependencies.state, this.#owner.onChange)
   }
 
   /**
-   * Makes a part that is an upstream's chain.
+   * Returns a shared watch on an upstream's discovery chain.
    *
-   * @param key - says all that the chain is compiled from, besides config entries
+   * @param key - must identify all inputs of the chain other than config entries
    */
   chain(key: string): ChainPart {
     const { state, log } = this.dependencies
@@ -128,25 +131,25 @@ export class PartFactory {
     return this.#commons.chains.use(key, this.#owner.onChange, make)
   }
 
-  /** Makes parts of the same rights that tell another function of their changes. */
+  /** Returns a factory with the same token and a different change callback. */
   telling(onChange: () => void): PartFactory {
     const { token, rightsKey } = this.#owner
     return new PartFactory(this.here, this.dependencies, this.#commons, { token, rightsKey, onChange })
   }
 
   /**
-   * Makes a part that others with the same rights may have, too.
+   * Returns a watch that is shared between proxies with the same token and permissions.
    *
-   * @param key - names what the part is, and says all that it is made from
+   * @param key - must identify the kind of watch and all of its inputs
    */
   common<P extends Endable>(key: string, make: (onChange: () => void) => P): Pick<PartUse<P>, 'part' | 'end'> {
     const { token, rightsKey, onChange } = this.#owner
     const use = this.#commons.parts.use(JSON.stringify([token, rightsKey, key]), onChange, make)
-    // What stands under a key was made by the function that belongs to it.
+    // The cast is safe: each key is only used with one `make` function.
     return { part: use.part as P, end: () => use.end() }
   }
 
-  /** Makes a part that is the answer to a read, wherever its arguments send it. */
+  /** Returns a shared blocking query on a read operation, in the datacenter that `args` specifies. */
   read<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): FollowedPart<R> {
     const { token, rightsKey, onChange } = this.#owner
     const key = JSON.stringify([token, rightsKey, operation.name, args])
@@ -164,22 +167,26 @@ export class PartFactory {
     }
   }
 
-  /** Why a datacenter does not know who the proxy is; undefined where it does. */
+  /** Explains why another datacenter does not know the proxy's token; undefined if it does. */
   localTokenNote(datacenter: string): string | undefined {
     return this.dependencies.endpoints.localTokenNote(this.#owner.token, datacenter)
   }
 
-  /** Calls an operation that cannot be waited for. */
+  /** Calls an operation that does not support blocking queries. */
   call<A extends object, R>(operation: CallOperation<A, R>, args: A, signal: AbortSignal): Promise<R> {
     return this.dependencies.endpoints.call(operation, args, { signal, token: this.#owner.token })
   }
 
-  /** What the proxy may do. A ruleset is made anew when it may do something else. */
+  /** Returns the proxy's permissions. The config is rebuilt when they change. */
   async rights(): Promise<Rights> {
     return this.dependencies.endpoints.rightsOf(this.#owner.token)
   }
 
-  /** Makes a part that follows any question. @param what - names it in the log */
+  /**
+   * Creates a watch on an arbitrary blocking query.
+   *
+   * @param what - the name of the watch in the log
+   */
   follow<T>(what: string, ask: Ask<T>): FollowedPart<T> {
     return this.#question(what, ask, this.#owner.onChange)
   }
@@ -187,7 +194,7 @@ export class PartFactory {
   #question<T>(what: string, ask: Ask<T>, onChange: () => void): FollowedPart<T> {
     const { clock, random, log } = this.dependencies
     const onFailure = (error: unknown) =>
-      log.debug('a part of a ruleset is not known', { what, error: messageOf(error) })
+      log.debug('failed to fetch an input of a proxy config', { what, error: messageOf(error) })
     return new FollowedQuestion(ask, { clock, random, onChange, onFailure })
   }
 }

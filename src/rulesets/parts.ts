@@ -1,21 +1,24 @@
 /**
- * The parts that rulesets are made of. Each is kept until one of its inputs is another, or until something has changed that
- * it was read from, so that a change makes only those parts anew that depend on it.
+ * Memoization and watch primitives for proxy configs. Each value is cached until one of its inputs changes or the state
+ * that it read is modified, so a change recomputes only the values that depend on it.
  *
- * Inputs are compared by identity: all that is read from the tables, and all that a part holds, stays the same object for as
- * long as it is equal.
+ * Inputs are compared by identity: records from the state and memoized values keep their object identity while they are
+ * unchanged.
  */
 import { type BackoffLimits, type Clock, type Random, sleep } from '#base'
 import { follow } from '#client'
 import type { ReadTx, State } from '#state'
 
-/** A question that has failed is asked again after such a pause. */
+/** Backoff for retrying a failed query. */
 const RETRY: BackoffLimits = { minMs: 500, maxMs: 10_000 }
-/** The pause after an answer that is not new, in case the server does not wait for a change. */
+/** Pause after an unchanged result, in case the server did not block. */
 const UNCHANGED_PAUSE_MS = 1_000
-/** How long a ruleset waits for what it can do without at first. */
+/** How long the first build waits for an input that it can do without. */
 const PATIENCE_MS = 5_000
-/** The same for what another datacenter has to answer. It may be silent, and intentions wait with the ruleset. */
+/**
+ * The same wait for an input from another datacenter. It is short because that datacenter may be unreachable, and
+ * intention updates wait for the build.
+ */
 export const REMOTE_PATIENCE_MS = 400
 
 type Inputs = readonly unknown[]
@@ -23,16 +26,16 @@ type Inputs = readonly unknown[]
 const areSame = (before: Inputs, now: Inputs) =>
   before.length === now.length && before.every((input, index) => Object.is(input, now[index]))
 
-/** A part that can be ended: from then on it watches nothing. */
+/** A watch or memo that can be stopped. */
 export interface Endable {
   end(): void
 }
 
-/** A part that is made from other parts. */
+/** Memoizes a value that is derived from other values. */
 export class DerivedPart<T> implements Endable {
   #kept: { readonly inputs: Inputs; readonly value: T } | undefined
 
-  /** @param make - called when there is no value for these inputs yet */
+  /** @param make - called if the inputs differ from those of the cached value */
   get(inputs: Inputs, make: () => T): T {
     if (!this.#kept || !areSame(this.#kept.inputs, inputs)) this.#kept = { inputs, value: make() }
     return this.#kept.value
@@ -43,19 +46,19 @@ export class DerivedPart<T> implements Endable {
   }
 }
 
-/** A part that is read from the tables. */
+/** Memoizes a query on the local state, and invalidates it when the state changes. */
 export class TablePart<T> implements Endable {
   readonly #state: State
   readonly #onChange: () => void
   #kept: { readonly inputs: Inputs; readonly value: T; readonly unwatch: () => void } | undefined
 
-  /** @param onChange - called when something has changed that the value was read from */
+  /** @param onChange - called when state that the query read has changed */
   constructor(state: State, onChange: () => void) {
     this.#state = state
     this.#onChange = onChange
   }
 
-  /** @param query - called when there is no value for these inputs yet, or what it read has changed since */
+  /** @param query - called if the inputs have changed or the cached value was invalidated */
   get(inputs: Inputs, query: (tx: ReadTx) => T): T {
     if (this.#kept && areSame(this.#kept.inputs, inputs)) return this.#kept.value
     this.end()
@@ -74,34 +77,43 @@ export class TablePart<T> implements Endable {
   }
 }
 
-/** Asks a question. With an index above 0 the answer is one that is newer than it, or that of the moment after a long wait. */
+/**
+ * A blocking query. If `minIndex` is above 0, it resolves with a newer result, or with the current result on timeout.
+ */
 export type Ask<T> = (minIndex: number, signal: AbortSignal) => Promise<{ readonly value: T; readonly index: number }>
 
-/** What a part needs that follows a question. */
+/** Dependencies of a blocking watch. */
 export interface FollowDependencies {
   readonly clock: Clock
   readonly random: Random
-  /** Called at each new answer after the first one, or after the first failure. */
+  /** Called for each new result, once the first result or failure has arrived. */
   readonly onChange: () => void
-  /** Told of a question that fails. It is asked again, and the last answer stays in use. */
+  /** Called when a query fails. The query is retried, and the last result stays in use. */
   readonly onFailure: (error: unknown) => void
 }
 
-/** A part that somebody else knows, as the servers of another datacenter. */
+/** A watch on a value that is fetched with a query, possibly from another datacenter. */
 export interface FollowedPart<T> extends Endable {
-  /** The last answer, once the question has been answered or has failed. @throws why there is no answer at all */
+  /**
+   * Returns the latest result, after waiting for the first response or failure.
+   *
+   * @throws the query's error if there has never been a result
+   */
   get(): Promise<T>
-  /** The last answer; undefined where there is none after a moment. The first one is told as a change then. */
+  /**
+   * Returns the latest result, or undefined if none arrives within a short wait. The first result is then reported as a
+   * change.
+   */
   soon(patienceMs?: number): Promise<T | undefined>
 }
 
-/** A question that is followed from the beginning to the end. */
+/** Repeats a blocking query from construction until `end()`. */
 export class FollowedQuestion<T> implements FollowedPart<T> {
   readonly #done = new AbortController()
   readonly #first = Promise.withResolvers<void>()
   readonly #clock: Clock
   #patience: Promise<void> | undefined
-  /** Whether the next answer is a change for those who have asked. */
+  /** Whether readers have stopped waiting, so that the next result must be reported as a change. */
   #isAnswered = false
   #answer: { readonly value: T } | undefined
   #error: unknown
@@ -142,12 +154,12 @@ export class FollowedQuestion<T> implements FollowedPart<T> {
   }
 
   end(): void {
-    this.#error = new Error('the ruleset is not wanted any more')
+    this.#error = new Error('the proxy config is no longer being watched')
     this.#answered()
     this.#done.abort(this.#error)
   }
 
-  /** Ends the wait for the first answer, or for its failure. */
+  /** Releases the readers that wait for the first result or failure. */
   #answered(): void {
     this.#isAnswered = true
     this.#first.resolve()
@@ -163,18 +175,18 @@ async function* newAnswers<T>(ask: Ask<T>, clock: Clock, signal: AbortSignal): A
   }
 }
 
-/** Parts of one kind, by name. */
+/** A set of watches of one type, keyed by name. */
 export class NamedParts<P extends Endable> implements Endable {
   readonly #parts = new Map<string, P>()
 
-  /** The part of this name, made when there is none. */
+  /** Returns the watch with this name, creating it if necessary. */
   of(name: string, make: () => P): P {
     const part = this.#parts.get(name) ?? make()
     this.#parts.set(name, part)
     return part
   }
 
-  /** Ends all others. */
+  /** Stops and removes all other watches. */
   keepOnly(names: Iterable<string>): void {
     const kept = new Set(names)
     for (const [name, part] of this.#parts) {

@@ -1,5 +1,5 @@
 /**
- * Follows the prepared queries that are upstreams of one sidecar. They cannot be waited for: each is asked again and again.
+ * Polls the prepared queries that are upstreams of one sidecar. Prepared queries do not support blocking.
  */
 import { HanseError, sleep } from '#base'
 import { PreparedQueryExecuteRequest, type PreparedQueryExecuteResponse, QuerySource } from '#codec'
@@ -8,22 +8,24 @@ import { type BuiltUpstream, buildQueryUpstream, queriedUpstreams, type Upstream
 import type { PartFactory } from './part-factory.ts'
 import { type FollowedPart, NamedParts, REMOTE_PATIENCE_MS } from './parts.ts'
 
-/** The time between two questions. */
 const ASK_AGAIN_MS = 10_000
-/** How long an empty result of a failover counts as no result at first: a server that has just started reaches no datacenter yet. */
+/**
+ * How long an empty failover result is initially treated as pending: a server that has just started cannot reach other
+ * datacenters yet.
+ */
 const FAILOVER_GRACE_MS = 15_000
 /** The query does not exist, or the token may not execute it. */
 const FINAL_STATUSES: ReadonlySet<number> = new Set([403, 404])
 
-/** A query that is executed again and again. */
+/** A prepared query that is being polled. */
 interface FollowedQuery {
   readonly part: FollowedPart<PreparedQueryExecuteResponse>
-  /** Whether it has failed in a way that says that there are no instances. */
+  /** Whether the query failed with an error that means that there are no instances. */
   isFinal: boolean
   end(): void
 }
 
-/** The queries of one sidecar. */
+/** The prepared query watches of one sidecar. */
 export class QueryParts {
   readonly #factory: PartFactory
   /** By datacenter and name. */
@@ -33,7 +35,7 @@ export class QueryParts {
     this.#factory = factory
   }
 
-  /** @param node - the sidecar's own, which a query may want instances near to */
+  /** @param node - the sidecar's node, for queries that sort by proximity */
   build(context: UpstreamContext, node: string): Promise<readonly BuiltUpstream[]> {
     const wanted = queriedUpstreams(context).map((upstream) => {
       const datacenter = upstream.Datacenter || context.datacenter
@@ -43,14 +45,14 @@ export class QueryParts {
     return Promise.all(
       wanted.map(async ({ upstream, datacenter, key }) => {
         const query = this.#answers.of(key, () => this.#follow(upstream.DestinationName, datacenter, node))
-        // Even a query of this datacenter may fail over to a silent one.
+        // Even a local query may fail over to an unreachable datacenter.
         const found = await query.part.soon(REMOTE_PATIENCE_MS)
         return buildQueryUpstream(context, upstream, found, !found && !query.isFinal)
       }),
     )
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     this.#answers.end()
   }
@@ -68,7 +70,7 @@ export class QueryParts {
         throw error
       })
       if (!last && value.Failovers > 0 && !value.Nodes?.length && dependencies.clock.nowMs() < doubtUntilMs) {
-        throw new Error('no datacenter of its failover has returned an instance yet')
+        throw new Error('no failover datacenter has returned an instance yet')
       }
       if (!last || told(last.value) !== told(value)) last = { value, index: (last?.index ?? 0) + 1 }
       return last
@@ -78,7 +80,7 @@ export class QueryParts {
   }
 }
 
-/** What matters of an answer, however its instances are shuffled. */
+/** A fingerprint of a result that does not depend on the order of its instances. */
 const told = ({ Service, Datacenter, Nodes }: PreparedQueryExecuteResponse): string =>
   JSON.stringify([
     Service,

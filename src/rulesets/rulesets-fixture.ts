@@ -1,5 +1,5 @@
 /**
- * For tests: the rulesets of proxies in a datacenter with real state, and short ways to register services.
+ * Test fixture: a proxy config watcher on a datacenter with real state, and helpers that register services.
  */
 import { type Clock, seededRandom, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, HealthCheck, IssuedCert, Node, NodeService, Upstream } from '#codec'
@@ -10,23 +10,23 @@ import { Rulesets } from './rulesets.ts'
 export const NODE = 'a1'
 export const KEY = 'the key of the service'
 
-/** A datacenter under test, as the fixture of endpoints/ makes it. */
+/** A datacenter under test, as created by the fixture in endpoints/. */
 interface Datacenter {
   readonly name: string
   readonly state: State
   readonly endpoints: Endpoints
 }
 
-/** The rulesets of a datacenter, and what others see of their making. */
+/** Creates a datacenter's proxy config watcher, and records its calls to dependencies. */
 export function rulesetsOf(
   { name, state, endpoints }: Datacenter,
   clock: Clock = systemClock,
   defaultAllow = false,
 ): {
   readonly proxies: Rulesets
-  /** What was said of the presence of sidecars. */
+  /** The sidecar presence events that were reported. */
   readonly presence: readonly string[]
-  /** The services whose certificates are followed. */
+  /** The services whose leaf certificates are being watched. */
   readonly followed: ReadonlySet<string>
 } {
   const presence: string[] = []
@@ -38,7 +38,7 @@ export function rulesetsOf(
       endpoints,
       leafs: {
         async get(service, { minIndex, signal }) {
-          // There is one certificate for all times.
+          // The certificate never changes.
           followed.add(service)
           if (minIndex > 0) await new Promise((resolve) => signal.addEventListener('abort', resolve))
           if (minIndex > 0) followed.delete(service)
@@ -60,7 +60,7 @@ export function rulesetsOf(
   return { proxies, presence, followed }
 }
 
-/** Registers a service's sidecar, with `service` and its port as what it stands for. */
+/** Registers a sidecar for `service`. */
 export async function registerSidecar(
   { state }: Datacenter,
   service: string,
@@ -91,13 +91,13 @@ export async function registerSidecar(
   })
 }
 
-/** Gives a sidecar a check in a state. */
+/** Sets the status of a sidecar's health check. */
 export async function check({ state }: Datacenter, service: string, Status: string): Promise<void> {
   const ServiceID = `${service}-sidecar-proxy`
   await state.write((tx) => tx.putCheck(HealthCheck.of({ Node: NODE, CheckID: `of ${service}`, ServiceID, Status })))
 }
 
-/** What is there now, or what comes after the ruleset of `hash`. */
+/** Options that request the current config, or the next config after `hash`. */
 export const asking = (token = '', hash = '') => ({
   isKnown: (answer: { readonly hash: string }) => hash !== '' && answer.hash === hash,
   waitMs: hash === '' ? 0 : 60_000,

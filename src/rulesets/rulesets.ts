@@ -1,9 +1,9 @@
 /**
- * Who may have which ruleset, and how one is waited for.
+ * Serves proxy configs: authorization, blocking queries and caching.
  *
- * A sidecar's ruleset holds the key of the service that it stands for. Who may have it is decided here, by the same record
- * that the ruleset is made from, each time before one is made and before it goes out. Rulesets stay for a while after they
- * were asked for, since a proxy asks again as soon as it has its answer.
+ * A sidecar's config contains its service's private key. The token is checked against the same registration that the
+ * config is built from, both before each build and before the config is returned. Configs stay cached for a while after
+ * a request, because a proxy sends its next request as soon as it has a response.
  */
 import { aborted, sleep, type Timer } from '#base'
 import { Node, NodeService } from '#codec'
@@ -15,34 +15,36 @@ import { Following, type RulesetFollower } from './following.ts'
 import { KeptRuleset, type RulesetAnswer } from './kept-ruleset.ts'
 import { rulesetCommons } from './part-factory.ts'
 
-/** Changes that come together make one ruleset. */
+/** Debounce interval: changes that arrive together cause one rebuild. */
 const SETTLE_MS = 10
-/** For how long a ruleset is kept up to date that nobody asks for. */
+/** How long a config without clients is kept up to date. */
 const IDLE_MS = 30_000
-/** How long the first ruleset of a built-in proxy waits for endpoints that are not known yet. */
+/** How long a built-in proxy's first config waits for pending endpoints. */
 const PENDING_MS = 3_000
-/** Most rulesets that are kept while nobody asks for them. */
+/** Maximum number of cached configs without clients. */
 const MAX_IDLE = 1_000
 
-/** A proxy that is registered, at this server's node unless it says another. */
+/** A registered proxy. `node` defaults to this server's node. */
 export type NamedProxy = { readonly id: string; readonly node?: string | undefined }
-/** Whose ruleset is asked for: a proxy that is registered, or a mesh gateway that is not yet, by its service's name. */
+/** Identifies a proxy: a registered one, or a mesh gateway that is not registered yet, by its service name. */
 export type ProxyName = NamedProxy | { readonly meshGateway: string }
 
-/** Who asks for a ruleset, and until when. */
+/** The client that requests a proxy config: its token and abort signal. */
 export interface RulesetAsker {
   readonly signal: AbortSignal
   readonly token: string
-  /** Whether the ruleset is for an xDS stream. */
+  /** Whether the config is for an xDS stream. */
   readonly isEnvoy?: boolean
 }
 
-/** How a ruleset is asked for. */
+/** Options of a blocking query for a proxy config. */
 export interface RulesetOptions extends RulesetAsker {
-  /** Whether the proxy has a ruleset already: the answer waits until there is another. */
+  /** Whether the proxy already has this config, in which case the request blocks until it changes. */
   readonly isKnown: (answer: RulesetAnswer) => boolean
   readonly waitMs: number
-  /** Whether the proxy may have no endpoints to keep, so that it should wait a moment for those that are not known yet. */
+  /**
+   * Whether the proxy may have no earlier endpoints to keep, so that the request should wait briefly for pending ones.
+   */
   readonly isFirst?: boolean
 }
 
@@ -55,13 +57,13 @@ interface AskedRuleset {
 const hasPending = (ruleset: ProxyRuleset): boolean =>
   'Clusters' in ruleset && ruleset.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
 
-/** Gives the proxies of the catalog their rulesets. */
+/** Builds, caches and serves the configs of the proxies in the catalog. */
 export class Rulesets {
   readonly #here: RulesetServer
   readonly #dependencies: RulesetDependencies
-  /** By proxy, token and what the token allows. */
+  /** Keyed by proxy, token and the token's permissions. */
   readonly #held = new Map<string, AskedRuleset>()
-  /** Those of them that nobody asks for now, the longest first, with the end of their time. */
+  /** The cached configs without clients in LRU order, with their eviction timers. */
   readonly #idle = new Map<AskedRuleset, Timer>()
   readonly #following: Following
   readonly #commons = rulesetCommons()
@@ -72,16 +74,17 @@ export class Rulesets {
     this.#following = new Following(dependencies.clock)
   }
 
-  /** The proxies that have what this server made for them. */
+  /** Lists the proxies that are watching their config on this server. */
   followers(): readonly RulesetFollower[] {
     return this.#following.list()
   }
 
   /**
-   * The ruleset of a proxy, at once when it does not have it, else when it changes or after the wait.
+   * Returns a proxy's config: immediately if the proxy does not have it yet, otherwise when it changes or the wait
+   * expires.
    *
-   * @throws UNKNOWN_PROXY; PERMISSION_DENIED, ACL_NOT_FOUND for who may not write a sidecar's service, or read a gateway's;
-   *   CA_NOT_READY while there is no authority; RULESET_INCOMPLETE for what is no proxy
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write a sidecar's service or read a
+   *   gateway's; CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the service is not a proxy
    */
   async get(name: ProxyName, { isKnown, waitMs, isFirst = false, ...asker }: RulesetOptions): Promise<RulesetAnswer> {
     const { clock } = this.#dependencies
@@ -95,11 +98,11 @@ export class Rulesets {
   }
 
   /**
-   * The ruleset of a proxy, and again after each change or wait: it may be the same then, and rights have been asked for anew. Ends at
-   * the end of the signal.
+   * Yields a proxy's config, and again after each change or timeout, until the signal aborts. The token is checked
+   * again each time, even if the config is unchanged.
    *
-   * @param waitMs - says for how long the next change is waited for
-   * @throws what get() throws
+   * @param waitMs - returns how long to wait for the next change
+   * @throws the same errors as get()
    */
   async *follow(
     name: ProxyName,
@@ -116,7 +119,7 @@ export class Rulesets {
       const ends = [watch.onFire(onChange), held.ruleset.onChange(onChange), () => this.#release(held)]
       try {
         const answer = await held.ruleset.get(proxy)
-        // The certificate and the upstreams may have been waited for.
+        // Check again: the build may have waited for the certificate and the upstreams.
         await this.#refuseStrangers(proxy.service, token)
         ends.push(endpoints.onRightsChange(token, onChange), this.#follows(proxy))
         yield answer
@@ -152,7 +155,7 @@ export class Rulesets {
     }
   }
 
-  /** Resolves when a proxy is in the catalog, or at the end of `signal`. */
+  /** Resolves when the proxy is in the catalog, or when `signal` aborts. */
   async registered({ id, node = this.#here.nodeName }: NamedProxy, signal: AbortSignal): Promise<void> {
     for (;;) {
       const changed = new AbortController()
@@ -165,9 +168,9 @@ export class Rulesets {
   }
 
   /**
-   * A sidecar stops. Resolves when the catalog knows.
+   * Handles a sidecar's shutdown notification. Resolves when the catalog is updated.
    *
-   * @throws UNKNOWN_PROXY; PERMISSION_DENIED, ACL_NOT_FOUND for who may not write its service
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write its service
    */
   async stops(id: string, token: string): Promise<void> {
     await this.#refuseStrangers(this.#find({ id }).value.service, token)
@@ -175,7 +178,7 @@ export class Rulesets {
     await this.#dependencies.presence.stops(id)
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   close(): void {
     this.#following.close()
     for (const held of this.#held.values()) this.#drop(held)
@@ -196,7 +199,12 @@ export class Rulesets {
     })
   }
 
-  /** A mesh gateway gets no key, and learns only what its token may read. @throws PERMISSION_DENIED, ACL_NOT_FOUND */
+  /**
+   * Checks the token. Read access is enough for a mesh gateway: its config has no private key and only data that its
+   * token may read.
+   *
+   * @throws PERMISSION_DENIED, ACL_NOT_FOUND
+   */
   async #refuseStrangers({ Kind, Service, Proxy: sidecar }: NodeService, token: string): Promise<Rights> {
     const rights = await this.#dependencies.endpoints.rightsOf(token)
     if (Kind === 'mesh-gateway') rights.need(rights.allows.serviceRead(Service), 'service:read', Service)
@@ -204,7 +212,11 @@ export class Rulesets {
     return rights
   }
 
-  /** Says that a sidecar of this node has its rules. @returns what to call when its question is over */
+  /**
+   * Reports that a sidecar on this node is watching its config.
+   *
+   * @returns a function to call when the request finishes
+   */
   #follows({ node, service }: ServiceInstance): () => void {
     const isOurs = service.Kind === 'connect-proxy' && node.Node === this.#here.nodeName
     return isOurs ? this.#dependencies.presence.asks(service.ID) : () => {}

@@ -1,13 +1,12 @@
 /**
- * Gathers what one sidecar must know.
+ * Watches the inputs of one sidecar and builds its proxy config.
  *
- * | part | is made from |
- * | --- | --- |
- * | what it has in common with others | see alike-parts.ts |
- * | the collector of its metrics | the registration, defaults; see upstream-parts.ts |
- * | upstreams that are prepared queries | their answers; see query-parts.ts |
- * | checks of the application | their records, where the sidecar exposes them |
- * | rules | all of these but where upstreams lead |
+ * Each input and what it depends on:
+ * - inputs shared with other sidecars: see alike-parts.ts
+ * - telemetry collector: the registration, defaults; see upstream-parts.ts
+ * - prepared query upstreams: their results; see query-parts.ts
+ * - the application's health checks: the catalog, if the sidecar exposes them
+ * - the config without clusters: all of the above except endpoints
  */
 import { MadeOnce } from '#base'
 import type { HealthCheck, NodeService } from '#codec'
@@ -31,17 +30,17 @@ import { QueryParts } from './query-parts.ts'
 import { UpstreamParts } from './upstream-parts.ts'
 
 const NO_CHECKS: readonly HealthCheck[] = []
-/** By all that leads somewhere: many sidecars have the same. */
+/** Memoized by all upstreams, which many sidecars share. */
 const clusters = new MadeOnce<readonly RulesetCluster[]>()
 
-/** The parts of one sidecar's ruleset. */
+/** The watches for one sidecar. */
 export class SidecarParts {
   readonly #factory: PartFactory
   #alike: { readonly proxy: NodeService; readonly use: ReturnType<typeof alikeParts> } | undefined
   readonly #rules = new DerivedPart<Omit<SidecarRuleset, 'Clusters'>>()
   readonly #queries: QueryParts
   readonly #collects = new DerivedPart<UpstreamQuestion | undefined>()
-  /** Few have these. */
+  /** Created lazily, because few sidecars need them. */
   #checks: TablePart<readonly HealthCheck[]> | undefined
   #collector: UpstreamParts | undefined
 
@@ -50,7 +49,9 @@ export class SidecarParts {
     this.#queries = new QueryParts(factory)
   }
 
-  /** @throws CA_NOT_READY while there is no authority; RULESET_INCOMPLETE for a registration that names no service */
+  /**
+   * @throws CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the registration has no destination service
+   */
   async build({ node, service: proxy }: ServiceInstance): Promise<SidecarRuleset> {
     const { datacenter, defaultAllow } = this.#factory.here
     const alike = await this.#alikeOf(proxy).get()
@@ -78,7 +79,7 @@ export class SidecarParts {
     return { ...rules, Clusters }
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     for (const part of [this.#alike?.use, this.#queries, this.#checks, this.#collector]) part?.end()
   }

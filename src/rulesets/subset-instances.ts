@@ -1,11 +1,11 @@
 /**
- * The instances of a subset, for gateways that serve many services.
+ * Filters instances by subset, for gateways that serve many services.
  */
 import { HanseError } from '#base'
 import type { CheckServiceNode } from '#codec'
 import { checkServiceNodeFields, filtered } from '#endpoints'
 
-/** A filter that is invalid or too costly selects nothing: it must not stop the gateway's other services. */
+/** A filter that is invalid or too costly selects nothing, so that it cannot break the gateway's other services. */
 export function subsetInstances(instances: readonly CheckServiceNode[], filter: string): readonly CheckServiceNode[] {
   try {
     return filtered(instances, filter, checkServiceNodeFields)

@@ -1,10 +1,9 @@
 /**
- * Gathers what a transparent sidecar may call without having named it.
+ * Watches the implicit upstreams of a sidecar in transparent proxy mode.
  *
- * | part | is made from |
- * | --- | --- |
- * | called services | virtual addresses, intentions, settings of services; an answer that all sidecars of the service share |
- * | the question about one | its settings, and what the sidecar's own say |
+ * Each input and what it depends on:
+ * - reachable services: virtual IPs, intentions, service settings; one query that all sidecars of the service share
+ * - each upstream query: the settings of that service and of the sidecar
  */
 import { type IndexedVirtualUpstreams, ServiceSpecificRequest, type VirtualUpstream } from '#codec'
 import { catalog } from '#endpoints'
@@ -19,16 +18,16 @@ import {
 import type { PartFactory } from './part-factory.ts'
 import { DerivedPart, type FollowedPart, NamedParts } from './parts.ts'
 
-/** What a transparent sidecar may call, and what is to be known of it, in the same order. */
+/** A sidecar's implicit upstreams and their queries, in the same order. */
 export interface TransparentQuestions {
   readonly called: readonly VirtualUpstream[]
   readonly questions: readonly UpstreamQuestion[]
 }
 
-/** The parts of one sidecar's transparent rules. */
+/** The watches for one sidecar's implicit upstreams. */
 export class TransparentParts {
   readonly #factory: PartFactory
-  /** By service: there is one, or none where the sidecar is not transparent. */
+  /** Keyed by service. Has one entry, or none if the sidecar is not in transparent proxy mode. */
   readonly #called = new NamedParts<FollowedPart<IndexedVirtualUpstreams>>()
   /** By upstream. */
   readonly #questions = new NamedParts<DerivedPart<UpstreamQuestion>>()
@@ -37,7 +36,7 @@ export class TransparentParts {
     this.#factory = factory
   }
 
-  /** @returns undefined for a sidecar that is not transparent */
+  /** @returns undefined if the sidecar is not in transparent proxy mode */
   async get(context: UpstreamContext): Promise<TransparentQuestions | undefined> {
     if (!isTransparent(context)) {
       this.end()
@@ -61,7 +60,7 @@ export class TransparentParts {
     return { called, questions }
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     for (const part of [this.#called, this.#questions]) part.end()
   }

@@ -1,13 +1,12 @@
 /**
- * Gathers what leads a proxy to the services that it calls.
+ * Watches the discovery chains and endpoints of a proxy's upstreams.
  *
- * | part | is made from |
- * | --- | --- |
- * | the chain of an upstream | its own question; the config entries that it leads to |
- * | the instances of a target | the health of the service where the target is; one part for all upstreams that lead there |
- * | the gateways of a datacenter | its federation state |
- * | where a chain leads | the chain, its instances and gateways; the same for all upstreams of all proxies that have them |
- * | an upstream | its question, its chain |
+ * Each input and what it depends on:
+ * - an upstream's chain: its query and the config entries that the chain references
+ * - a target's instances: service health in the target's datacenter; one watch for all upstreams with that target
+ * - a datacenter's gateways: its federation state
+ * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
+ * - an upstream: its query and its chain
  */
 import { MadeOnce } from '#base'
 import {
@@ -37,23 +36,23 @@ import {
 import type { ChainPart, PartFactory } from './part-factory.ts'
 import { DerivedPart, type FollowedPart, NamedParts, REMOTE_PATIENCE_MS, type TablePart } from './parts.ts'
 
-/** An empty list that is always the same object, so that what is made from it is not made again. */
+/** A shared empty list, whose stable identity keeps memoized values valid. */
 const NONE: readonly CheckServiceNode[] = []
-/** In place of instances that are not known yet. */
+/** Sentinel for instances that have not been fetched yet. */
 const PENDING: readonly CheckServiceNode[] = []
 
 /** Targets with the same name have the same instances. */
 const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
 
-/** What chains are compiled from, besides config entries. */
+/** Memoized keys that identify a chain's inputs other than config entries. */
 const chainKeys = new MadeOnce<string>()
 const chainKey = (question: UpstreamQuestion): string =>
   chainKeys.get([question], () => JSON.stringify(chainQuestion(question)))
 
-/** By the chain, its instances and gateways. */
+/** Memoized by the chain, its instances and its gateways. */
 const led = new MadeOnce<LedTo>()
 
-/** By the chain, which belongs to one question. */
+/** Memoized by the chain, which belongs to a single query. */
 const watched = new MadeOnce<readonly DiscoveryTarget[]>()
 
 /** The targets of a chain. A transparent upstream also needs the service's own instances, whose addresses the application dials. */
@@ -67,12 +66,12 @@ const watchedTargets = (
     ...(isOptional && port === '' && datacenter === here ? [wholeService(name, datacenter)] : []),
   ])
 
-/** The parts of all upstreams of one proxy. */
+/** The watches for all upstreams of one proxy. */
 export class UpstreamParts {
   readonly #factory: PartFactory
   /** By chainKey(). */
   readonly #chains = new NamedParts<ChainPart>()
-  /** By the names of the upstreams' listeners. */
+  /** By listener name. */
   readonly #upstreams = new NamedParts<DerivedPart<RulesetUpstream>>()
   /** By nameOf() each target. */
   readonly #instances = new NamedParts<FollowedPart<IndexedCheckServiceNodes>>()
@@ -86,12 +85,15 @@ export class UpstreamParts {
     this.#factory = factory
   }
 
-  /** Upstreams whose chain is invalid, or whose instances another datacenter does not show to the proxy's token. */
+  /**
+   * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
+   * datacenter.
+   */
   get unseen(): readonly string[] {
     return [...this.#unseen, ...this.#invalid.map((name) => `upstream "${name}": its discovery chain is invalid`)]
   }
 
-  /** The upstreams, in the order of their questions. */
+  /** Builds the upstreams, in the order of the queries. */
   async build(questions: readonly UpstreamQuestion[]): Promise<readonly BuiltUpstream[]> {
     const { datacenter } = this.#factory.here
     this.#chains.keepOnly(questions.map(chainKey))
@@ -124,14 +126,14 @@ export class UpstreamParts {
     })
   }
 
-  /** Follows nothing any more. */
+  /** Stops all watches. */
   end(): void {
     for (const parts of [this.#chains, this.#upstreams, this.#instances, this.#gateways]) parts.end()
   }
 
   /**
-   * The instances of all targets that are reached without a gateway. A target of which nothing is known yet is PENDING: its datacenter may
-   * be silent, and what intentions say must not wait for that.
+   * Returns the instances of all targets that are dialed without a gateway. A target without a result yet is PENDING:
+   * its datacenter may be unreachable, and intention updates must not wait for it.
    */
   async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
     const { datacenter } = this.#factory.here
@@ -167,7 +169,7 @@ export class UpstreamParts {
   }
 }
 
-/** @throws CHAIN_INVALID, CHAIN_TOO_LARGE, unless the upstream is optional: its chain leads nowhere then */
+/** @throws CHAIN_INVALID or CHAIN_TOO_LARGE, unless the upstream is optional, in which case the chain is empty */
 function chainOf(source: EntrySource, question: UpstreamQuestion): CompiledDiscoveryChain {
   const { chain, isOptional } = question
   try {

@@ -1,7 +1,8 @@
 /**
- * For tests: resources of Envoy in a form in which two that mean the same are equal.
+ * Test fixture: converts Envoy resources to a canonical form in which equivalent resources compare equal.
  *
- * Recordings of 2023 say some things in a way that Envoy warns of today, and have certificates inside of what uses them.
+ * The Consul recordings from 2023 use fields that Envoy has since deprecated, and inline their certificates instead of
+ * using SDS.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -18,7 +19,7 @@ type Json = Readonly<Record<string, unknown>>
 
 const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')))
 
-/** The resources of a kind by name, as the library writes them. */
+/** Returns canonical resources of one kind by name, as the protobuf library serializes them. */
 export function compared(kind: ResourceKind, resources: readonly object[]): Readonly<Record<string, unknown>> {
   const { message, key } = RESOURCE_KINDS[kind]
   const schema = registry.getMessage(message)!
@@ -30,7 +31,7 @@ export function compared(kind: ResourceKind, resources: readonly object[]): Read
   return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-/** The original takes keys from whom any authority knows by any name, and cuts time limits to whole seconds. */
+/** Consul fetches JWKS without checking the server's name, and truncates timeouts to whole seconds. */
 function withoutNames(resource: object): unknown {
   if (!('name' in resource) || !String(resource.name).startsWith('jwks_cluster_')) return resource
   return JSON.parse(JSON.stringify(resource), (key, value: unknown) =>
@@ -38,7 +39,7 @@ function withoutNames(resource: object): unknown {
   )
 }
 
-/** Lists that mean sets. */
+/** Lists whose order is irrelevant. */
 const SETS = new Set([
   'ids',
   'principals',
@@ -49,7 +50,7 @@ const SETS = new Set([
   'virtual_hosts',
 ])
 
-/** The same value with all that has no order in one. */
+/** Sorts object keys and unordered lists recursively. */
 function inOrder(value: unknown, key = ''): unknown {
   if (Array.isArray(value)) {
     const all = value.map((each) => inOrder(each))
@@ -72,9 +73,9 @@ const HEADER_MATCHES: Readonly<Record<string, string>> = {
 }
 
 /**
- * What the original does not say. Paths are brought into one form before intentions look at them. Destinations that speak HTTP take
- * unencrypted requests only, with any port in the header `host`, and leave all others at their port alone; only their ports are looked
- * into, since a caller that waits for the server to speak first would wait in vain.
+ * Fields that Hanse sets and Consul does not. Paths are normalized before intentions are evaluated. HTTP destinations
+ * match only plaintext requests, with any port in the `host` header, and leave other traffic on their port alone. Only
+ * their ports are inspected, because inspection would stall server-first protocols.
  */
 const BETTER = new Set([
   'normalize_path',
@@ -85,7 +86,7 @@ const BETTER = new Set([
 ])
 const isBetter = (value: unknown) =>
   typeof value === 'object' && value !== null && 'domains' in value && 'name' in value && value.name === ELSEWHERE
-/** The original takes the caller's name apart for every request, whether anything reads the parts or not. */
+/** Consul parses the caller's identity for every request, even if nothing uses the result. */
 const isForReaders = (value: unknown) =>
   typeof value === 'object' &&
   value !== null &&
@@ -99,11 +100,12 @@ function today(value: unknown): unknown {
   const said: Record<string, unknown> = {}
   for (const [key, each] of Object.entries(value)) {
     const matcher = HEADER_MATCHES[key]
-    // Ingress gateways of the original say this where nobody has, and never leave an instance out then.
+    // Consul's ingress gateways set this to 0 by default, and so never eject an instance.
     if (key === 'max_ejection_percent' && each === 0) continue
-    // The original relies on Envoy to leave out the only endpoint of a target too, which today's does when it is told to.
+    // Consul relies on Envoy ejecting a target's only endpoint, which current Envoy does only if configured to.
     if (key === 'max_ejection_percent' && each === 100) continue
-    // The original sends no request again that has reached nobody, unless somebody says so, and relies on gateways of other datacenters.
+    // By default Consul does not retry a request that failed to connect, and relies on the gateways of other
+    // datacenters.
     if (key === 'retry_policy' && isDeepStrictEqual(each, RETRIED.retry_policy)) continue
     // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
     if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: RETRIED.retry_policy?.num_retries })) continue
@@ -116,18 +118,18 @@ function today(value: unknown): unknown {
     }
     if (key === 'circuit_breakers' && hasNoLimits(each)) continue
     if (key === 'retry_budget') continue
-    // Of a cluster over others it means nothing.
+    // Has no effect on an aggregate cluster.
     if (key === 'outlier_detection' && 'cluster_type' in value) continue
     if (key === 'google_re2' || BETTER.has(key)) continue
-    // Envoy looks names up as often as it does by itself, and takes addresses of version 6 where there are no others.
+    // Hanse uses Envoy's default DNS refresh rate, and falls back to IPv6 if there is no IPv4 address.
     if (key === 'dns_refresh_rate') continue
-    // The original gives a connection up when one address does not answer.
+    // Consul gives up on a connection after one address fails.
     if (key === 'max_connect_attempts') continue
     if (key === 'dns_lookup_family') {
       said[key] = 'V4_PREFERRED'
       continue
     }
-    // The original does not pass these on, although somebody has said them.
+    // Consul does not pass these to Envoy even if they are configured.
     if (key === 'clock_skew_seconds' || key === 'jwt_cache_config') continue
     if (matcher !== undefined) said['string_match'] = { [matcher]: today(each) }
     else if (key === 'append' && 'header' in value)
@@ -142,7 +144,7 @@ function today(value: unknown): unknown {
     else if (key === 'inline_code') said['default_source_code'] = { inline_string: each }
     else if (key === 'http_uri') said[key] = { ...(today(each) as Json), timeout: wholeSeconds(each as Json) }
     else if (key === 'and_rules' || key === 'and_ids') said[key] = together(key, today(each))
-    // The original has TLS take everybody whom an authority knows.
+    // Consul's TLS accepts any client certificate that a trusted CA signed.
     else if (key === 'common_tls_context' && 'require_client_certificate' in value) said[key] = withoutCallers(each)
     else said[key] = today(each)
   }
@@ -162,7 +164,7 @@ const withoutCallers = (context: unknown): unknown =>
 
 const wholeSeconds = ({ timeout }: Json) => `${Math.floor(Number.parseFloat(String(timeout)))}s`
 
-/** Conditions that all have to hold, in one list however they are nested; one that always holds says nothing. */
+/** Flattens nested AND conditions into one list and drops those that always match. */
 function together(key: 'and_rules' | 'and_ids', value: unknown): unknown {
   const [name, all] = Object.entries(value as Record<string, readonly Json[]>)[0]!
   const inner = (each: Json): readonly Json[] => {
@@ -176,13 +178,13 @@ const PEM = { inline_string: '<cert pem>' }
 const CERTIFICATES = [{ certificate_chain: PEM, private_key: { inline_string: '[redacted]' } }]
 
 /**
- * What a terminating gateway does with connections that ask for no service behind it. The original passes them on to the cluster that
- * they name, whoever they are from; here they are closed.
+ * Detects a terminating gateway's filter chain for connections that match no linked service. Consul forwards them to
+ * the cluster named in the SNI, whoever the client is; Hanse closes them.
  */
 const isForStrangers = (chain: unknown): boolean =>
   /^{"filters":\[.*("terminating_gateway.default"|filters.network.direct_response)/.test(JSON.stringify(chain) ?? '')
 
-/** Puts certificates where they are used. */
+/** Replaces SDS references with inline certificates. */
 function withCertificates(said: Record<string, unknown>): Record<string, unknown> {
   const {
     tls_certificate_sds_secret_configs: leafs,
@@ -190,7 +192,7 @@ function withCertificates(said: Record<string, unknown>): Record<string, unknown
     combined_validation_context: combined,
     ...rest
   } = said
-  // The original has the paths of files in here, and Envoy never reads them again.
+  // Consul has file paths here, which Envoy never reloads.
   if (rest['tls_certificates']) rest['tls_certificates'] = CERTIFICATES
   const own = rest['validation_context'] as Json | undefined
   if (own?.['trusted_ca']) rest['validation_context'] = { ...own, trusted_ca: PEM }

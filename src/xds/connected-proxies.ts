@@ -1,30 +1,34 @@
 /**
- * The Envoys that follow this server, and what each of them does not take: whoever wonders why a change has no effect looks here.
+ * Registry of the Envoys with an xDS stream to this server, and their current NACKs. Look here when a configuration
+ * change has no effect.
  */
 import type { Clock, Metrics } from '#base'
 import type { Refusal } from './delta/exchange.ts'
 
-/** An Envoy with a stream to this server. */
+/** An Envoy with an open xDS stream. */
 export interface ConnectedProxy {
   readonly id: string
   readonly node: string
-  /** Of Envoy; empty where it does not say so. */
+  /** Envoy's version; empty if it reports none. */
   readonly version: string
   readonly sinceMs: number
-  /** What it should have and cannot be told, or does not take. */
+  /** The resources that Envoy rejected (NACK) or that could not be generated. */
   readonly refusals: readonly Refusal[]
 }
 
 type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version'>
 
-/** One stream, as it tells of itself. */
+/** A stream's handle on its registry entry. */
 export interface ProxyPresence {
-  /** Counts something that Envoy should have and has not. */
+  /** Counts a NACK, or a resource that could not be generated. */
   refused(): void
   end(): void
 }
 
-/** A class, because there are thousands: an object with an accessor of its own takes several times the memory. */
+/**
+ * A class, because there are thousands of streams: an object literal with its own accessor uses several times the
+ * memory.
+ */
 class Stream implements ConnectedProxy {
   readonly id: string
   readonly node: string
@@ -45,7 +49,7 @@ class Stream implements ConnectedProxy {
   }
 }
 
-/** Knows all streams of this server. */
+/** Tracks all xDS streams of this server. */
 export class ConnectedProxies {
   readonly #clock: Clock
   readonly #metrics: Metrics
@@ -60,15 +64,15 @@ export class ConnectedProxies {
     return this.#all.size
   }
 
-  /** In the order in which they came. */
+  /** In the order in which they connected. */
   list(): readonly ConnectedProxy[] {
     return [...this.#all]
   }
 
   /**
-   * Counts a stream until it says that it has ended.
+   * Registers a stream until `end()` is called on the returned handle.
    *
-   * @param refusals - asked for when somebody looks
+   * @param refusals - called lazily, when the stream's NACKs are read
    */
   add(proxy: Identity, refusals: () => readonly Refusal[]): ProxyPresence {
     const connected = new Stream(proxy, this.#clock.wallMs(), refusals)

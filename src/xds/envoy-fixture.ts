@@ -1,5 +1,6 @@
 /**
- * For tests and benchmarks: the side of Envoy on one stream, which takes all that it is told and asks for what that refers to.
+ * Fixture for tests and benchmarks: a fake Envoy on one xDS stream, which ACKs every response and subscribes to the
+ * resources that it references.
  */
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import type { GrpcCall } from '#net'
@@ -10,11 +11,11 @@ const KINDS = Object.keys(RESOURCE_KINDS) as ResourceKind[]
 const urlOf = (kind: ResourceKind) => typeUrlOf(RESOURCE_KINDS[kind].message)
 const KIND_OF_URL = new Map(KINDS.map((kind) => [urlOf(kind), kind]))
 
-/** An answer, as far as it is read here. */
+/** The fields of a response that the fixture reads. */
 interface Told {
   readonly kind: ResourceKind
   readonly nonce: string
-  /** The resources that it brings, as they were sent. */
+  /** The encoded resources. */
   readonly resources: readonly Uint8Array[]
 }
 
@@ -42,14 +43,14 @@ function nameOf(resource: Uint8Array): string {
   return ''
 }
 
-/** Used again, so that benchmarks measure little of this side. */
+/** Reused, so that the fixture adds little to benchmark results. */
 const writer = new BinaryWriter()
 
-/** As many bytes as an Envoy has to say of the extensions that it was built with. */
+/** Returns padding that stands in for the list of extensions in Envoy's node description. */
 export const extensionsOf = (bytes: number): Uint8Array =>
   writer.tag(9, WireType.LengthDelimited).bytes(new Uint8Array(bytes)).finish()
 
-/** One Envoy. It asks for clusters, then for their endpoints, then for listeners. */
+/** One fake Envoy. It subscribes to clusters, then to their endpoints, then to listeners. */
 export class EnvoyStream {
   readonly #id: Uint8Array
   readonly #extensions: Uint8Array
@@ -59,14 +60,14 @@ export class EnvoyStream {
   readonly #told = new Map<ResourceKind, number>()
   readonly #waiting: { readonly kind: ResourceKind; readonly resolve: () => void }[] = []
 
-  /** @param extensions - what it says of itself in each request besides its name; see extensionsOf() */
+  /** @param extensions - the node description sent in each request besides the ID; see extensionsOf() */
   constructor(id: string, extensions: Uint8Array = new Uint8Array()) {
     this.#id = writer.tag(1, WireType.LengthDelimited).string(id).finish()
     this.#extensions = extensions
     this.#ask('clusters', [])
   }
 
-  /** Opens the stream, and takes what comes until end(). */
+  /** Opens the stream and consumes responses until end(). */
   connect(serve: (call: GrpcCall) => AsyncIterable<Buffer>): void {
     const call: GrpcCall = {
       ...{ path: '', message: Buffer.alloc(0), metadata: () => '', remote: { address: '', port: 0 } },
@@ -81,12 +82,12 @@ export class EnvoyStream {
     this.#asked.resolve()
   }
 
-  /** Resolves once something of a kind has been told. */
+  /** Resolves once any response of this type has arrived. */
   settled(kind: ResourceKind): Promise<void> {
     return this.#told.has(kind) ? Promise.resolve() : this.next(kind)
   }
 
-  /** Resolves with the next answer of a kind. */
+  /** Resolves when the next response of this type arrives. */
   next(kind: ResourceKind): Promise<void> {
     return new Promise((resolve) => this.#waiting.push({ kind, resolve }))
   }

@@ -1,5 +1,5 @@
 /**
- * xds/: the Envoy data plane: what a proxy is told, and how it is told.
+ * xds/: the xDS control plane for Envoy: generates each proxy's resources and serves them.
  */
 
 export { type Bootstrap, type BootstrapOptions, bootstrapOf, type XdsServer } from './bootstrap/bootstrap.ts'

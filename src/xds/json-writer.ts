@@ -1,8 +1,9 @@
 /**
- * Messages as JSON → bytes in one step, by their descriptions.
+ * Fast path for encoding JSON-form messages directly to protobuf bytes, driven by their descriptors.
  *
- * The library makes an object of its own of each message first, which takes several times as long, and was most of what a change costs.
- * It still writes all that stands in JSON otherwise than in a message, such as times, and says what is wrong with what it does not know.
+ * The protobuf library first converts each message to an intermediate object, which is several times slower and
+ * dominated the cost of an update. The library remains the slow path: it encodes types with a special JSON form, such
+ * as durations, and reports unknown fields and invalid values.
  */
 import {
   type DescField,
@@ -15,7 +16,7 @@ import {
 } from '@bufbuild/protobuf'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 
-/** Writes a value behind its tag, or nothing and returns false: then the library has to. */
+/** Writes a tag and value. Returns false without writing if the value needs the library. */
 type Write = (writer: BinaryWriter, tag: number, value: unknown) => boolean
 
 const isWhole = (value: unknown, min: number, max: number): value is number =>
@@ -37,20 +38,20 @@ const SCALARS: Readonly<Partial<Record<ScalarType, readonly [type: WireType, wri
 }
 
 const ANY = 'google.protobuf.Any'
-/** These have forms of their own in JSON. */
+/** The well-known types have special JSON forms. */
 const isSpecial = ({ typeName }: DescMessage) => typeName.startsWith('google.protobuf.')
 
-/** Writes messages whose types are in a registry. */
+/** Encodes messages whose types are in a registry. */
 export class JsonWriter {
   readonly #registry: Registry
-  /** By type, and by the name of the field in JSON. */
+  /** By message type, then by JSON field name. */
   readonly #writes = new Map<DescMessage, ReadonlyMap<string, (writer: BinaryWriter, value: unknown) => boolean>>()
 
   constructor(registry: Registry) {
     this.#registry = registry
   }
 
-  /** @throws Error for a field or a value that the message does not have */
+  /** @throws Error for an unknown field or invalid value */
   bytes(type: DescMessage, message: object): Uint8Array {
     const writer = new BinaryWriter()
     this.#members(writer, type, message)
@@ -80,7 +81,7 @@ export class JsonWriter {
     return writes
   }
 
-  /** Undefined for a field that the library has to write. */
+  /** Returns undefined for a field that the library must encode. */
   #field(type: DescMessage, field: DescField): ((writer: BinaryWriter, value: unknown) => boolean) | undefined {
     const [wireType, write] = this.#value(field) ?? []
     if (wireType === undefined || !write) return undefined

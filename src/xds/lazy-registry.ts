@@ -1,17 +1,17 @@
 /**
- * A registry of protobuf messages that reads a file of definitions when one of its messages is first asked for.
+ * A protobuf registry that parses a file descriptor only when one of its messages is first needed.
  *
- * Envoy has hundreds of such files, which take 5 MB as objects. A proxy is told of a few dozen.
+ * Envoy has hundreds of proto files, which take 5 MB as objects. A proxy's configuration uses a few dozen.
  */
 import { createFileRegistry, createMutableRegistry, type DescFile, fromBinary, type Registry } from '@bufbuild/protobuf'
 import { nestedTypes } from '@bufbuild/protobuf/reflect'
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { DescriptorNames, DescriptorSet } from '#codec'
 
-/** @param set - a FileDescriptorSet, with all that its files depend on */
+/** @param set - a FileDescriptorSet that includes all dependencies of its files */
 export function lazyRegistry(set: Buffer): Registry {
   const unread = new Map<string, Uint8Array>()
-  /** The files by the full names of their outermost messages. */
+  /** File name by the full name of each top-level message. */
   const fileNames = new Map<string, string>()
   for (const file of DescriptorSet.decode(set).files ?? []) {
     const { name, packageName, messages } = DescriptorNames.decode(file)
@@ -33,7 +33,7 @@ export function lazyRegistry(set: Buffer): Registry {
     return file
   }
   const readFor = (typeName: string) => {
-    // A message within another one is in the file of that.
+    // A nested message is in the same file as its outermost message.
     const outer = /^(?:[^.A-Z]+\.)*[^.]+/.exec(typeName)?.[0] ?? ''
     fileOf(fileNames.get(outer) ?? '')
     return registry.getMessage(typeName)

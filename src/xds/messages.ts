@@ -1,8 +1,8 @@
 /**
- * Envoy's messages: written as JSON, with the names of Envoy's own documentation and under types that are made from its
- * definitions, and turned into bytes by a library.
+ * Envoy's protobuf messages. They are built as JSON with the field names from Envoy's documentation, typed by generated
+ * definitions, and encoded by a library.
  *
- * The descriptors take some megabytes, so they are loaded with the first proxy that needs them.
+ * The descriptors take several megabytes, so they are loaded when the first Envoy connects.
  */
 import {
   type DescMessage,
@@ -20,26 +20,26 @@ import { JsonWriter } from './json-writer.ts'
 import { lazyRegistry } from './lazy-registry.ts'
 import { patch } from './patch.ts'
 
-/** The full name of one of Envoy's messages. */
+/** The full name of an Envoy message type. */
 export type MessageName = keyof EnvoyMessages
-/** One of Envoy's messages as JSON, by its full name. */
+/** An Envoy message in JSON form, by its full name. */
 export type Message<N extends MessageName> = EnvoyMessages[N]
 
-/** A message that says of which type it is, where Envoy takes one of several. */
+/** A google.protobuf.Any in JSON form. */
 export type AnyMessage = { readonly '@type': string; readonly [field: string]: unknown }
 
 const TYPE_URL = 'type.googleapis.com/'
 
-/** The URL by which Envoy and its control planes name a type. */
+/** Returns the type URL of a message type. */
 export const typeUrlOf = (name: MessageName): string => `${TYPE_URL}${name}`
 
-/** A message for a place that takes one of several. */
+/** Wraps a message as an Any. */
 export const typed = <N extends MessageName>(name: N, message: Message<N>): AnyMessage => ({
   '@type': typeUrlOf(name),
   ...message,
 })
 
-/** Writes messages, and reads those that people wrote. */
+/** Encodes messages, and parses user-supplied ones. */
 export class MessageWriter {
   readonly #registry: Registry
   readonly #writer: JsonWriter
@@ -55,36 +55,40 @@ export class MessageWriter {
     return new MessageWriter(lazyRegistry(Buffer.from(DESCRIPTORS, 'base64')))
   }
 
-  /** @throws XDS_MESSAGE_INVALID for a field or a value that the message does not have */
+  /** @throws XDS_MESSAGE_INVALID for an unknown field or invalid value */
   bytes<N extends MessageName>(name: N, message: Message<N>): Uint8Array {
     return this.#with(name, (schema) => this.#writer.bytes(schema, message))
   }
 
-  /** The reverse of bytes(). Equal messages give equal JSON. @throws XDS_MESSAGE_INVALID */
+  /**
+   * The inverse of bytes(). Equal messages produce equal JSON.
+   *
+   * @throws XDS_MESSAGE_INVALID
+   */
   decoded<N extends MessageName>(name: N, bytes: Uint8Array): Message<N> {
     return this.#with(name, (schema) => this.#written<N>(schema, fromBinary(schema, bytes)))
   }
 
   /**
-   * Reads the text of a message that somebody wrote, with the type as its member `@type`.
+   * Parses a user-supplied JSON message, whose type is in its `@type` member.
    *
-   * @returns the message with the names of Envoy's documentation
+   * @returns the message with the field names from Envoy's documentation
    * @throws XDS_MESSAGE_INVALID
    */
   read<N extends MessageName>(name: N, text: string): Message<N> {
     return this.#with(name, (schema) => {
       const { '@type': type = typeUrlOf(name), ...message }: Readonly<Record<string, unknown>> = JSON.parse(text)
-      if (type !== typeUrlOf(name)) throw new Error(`its type is ${JSON.stringify(type)}`)
+      if (type !== typeUrlOf(name)) throw new Error(`unexpected type ${JSON.stringify(type)}`)
       return this.#written<N>(schema, this.#parsed(schema, message))
     })
   }
 
   /**
-   * Returns a message with one field changed, however deep it is.
+   * Returns a copy of a message with one field changed, at any depth.
    *
-   * @param path - the names of the fields that lead there
+   * @param path - the field names from the root to the field
    * @param value - undefined removes the field
-   * @throws XDS_MESSAGE_INVALID for a path that leads to no field, or through a list, a map or a message of any type
+   * @throws XDS_MESSAGE_INVALID if the path names no field, or passes through a list, a map or an Any
    */
   patched<N extends MessageName>(name: N, message: Message<N>, path: readonly string[], value: unknown): Message<N> {
     return this.#with(name, (schema) => {
@@ -99,13 +103,13 @@ export class MessageWriter {
   }
 
   #written<N extends MessageName>(schema: DescMessage, message: MessageOfLibrary): Message<N> {
-    // What is read by a message's own schema has the form that is made from the same definition.
+    // The cast is safe: the schema and the TypeScript type are generated from the same definition.
     return toJson(schema, message, { registry: this.#registry, useProtoFieldName: true }) as unknown as Message<N>
   }
 
   #with<T>(name: MessageName, use: (schema: DescMessage) => T): T {
     const schema = this.#registry.getMessage(name)
-    if (!schema) throw xdsError('XDS_MESSAGE_INVALID', { name, problem: 'there is no such message' })
+    if (!schema) throw xdsError('XDS_MESSAGE_INVALID', { name, problem: 'unknown message type' })
     try {
       return use(schema)
     } catch (error) {

@@ -1,5 +1,6 @@
 /**
- * Instances come and go all the time, which changes nothing that an Envoy is told but endpoints: then the rest stays as it is.
+ * Fast path for endpoint-only changes. Instances come and go constantly, and such a change affects only EDS, so the
+ * other resources are not regenerated.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { MadeOnce } from '#base'
@@ -9,15 +10,16 @@ import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
 import { allUpstreams } from './resources/outbound.ts'
 import { outlierInputs, targetOutliers } from './resources/outlier-detection.ts'
 
-/** The endpoints that a ruleset was made into. */
+/** The EDS resources that were generated from a proxy config. */
 export interface ToldEndpoints extends Pick<ProxyResources, 'endpoints'> {
   readonly ruleset: ProxyRuleset
 }
 
 /**
- * The endpoints of a ruleset that differs from an earlier one in nothing else.
+ * Returns the EDS resources for a config that differs from the previous one only in its endpoints.
  *
- * @returns undefined where it differs in more, or where people changed endpoints that are others now
+ * @returns undefined if anything else differs, or if the user's configuration had modified endpoints that have now
+ *   changed
  */
 export function newEndpoints(ruleset: ProxyRuleset, before: ToldEndpoints): ProxyResources['endpoints'] | undefined {
   if (ruleset === before.ruleset) return before.endpoints
@@ -56,7 +58,7 @@ function hasSameOutlierDetection(ruleset: SidecarRuleset, old: RulesetCluster, n
 
 type Replacements = readonly (readonly [from: LoadAssignment, to: LoadAssignment])[]
 
-/** By a cluster as it was and as it is. Many proxies have the same. */
+/** Memoized by the old and the new version of a cluster, which many proxies share. */
 const replacements = new MadeOnce<Replacements | undefined>()
 
 function replacementsOf(old: RulesetCluster, now: RulesetCluster): Replacements | undefined {
@@ -65,7 +67,7 @@ function replacementsOf(old: RulesetCluster, now: RulesetCluster): Replacements 
     Targets.map(({ Endpoints: _, ...target }) => target),
   ]
   const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]
-  // Endpoints that Envoy looks up by name stand in the cluster itself.
+  // Endpoints that Envoy resolves by DNS are inlined in the cluster.
   const isAsked = from.length === old.Targets.length && to.length === from.length
   if (!isAsked || !isDeepStrictEqual(besides(old), besides(now))) return undefined
   return from.map((each, index) => [each, to[index]!] as const)

@@ -1,7 +1,9 @@
-/** The way to the answers for Envoys, which a server without any need not keep in memory. */
+/**
+ * Lazy loading of the xDS handlers, so that a server without Envoys does not keep them in memory.
+ */
 
-/** The method by which an Envoy follows its configuration. */
+/** The gRPC method for delta xDS (ADS). */
 export const DELTA_PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources'
 
-/** Loads what the gRPC ports answer. */
+/** Loads the handlers for the gRPC ports. */
 export const loadAnswers = () => import('./answers.ts')

@@ -1,5 +1,5 @@
 /**
- * Changes one field of a message that is known by its description alone.
+ * Patches one field of a protobuf message by reflection.
  */
 import { type DescField, fromJson, type JsonValue, type Registry } from '@bufbuild/protobuf'
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'
@@ -7,16 +7,16 @@ import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'
 const ANY = 'google.protobuf.Any'
 
 /**
- * Sets or removes the field that a path leads to; messages on the way are made where there are none.
+ * Sets or removes the field at a path, creating intermediate messages as needed.
  *
- * @throws Error for a path that leads to no field, or through a list, a map or a message of any type
+ * @throws Error if the path names no field, or passes through a list, a map or an Any
  */
 export function patch(message: ReflectMessage, path: readonly string[], value: unknown, registry: Registry): void {
   const [name = '', ...rest] = path
   const field = message.fields.find((each) => each.name === name)
   if (!field) throw new Error(`${message.desc.name} has no field ${JSON.stringify(name)}`)
   if (field.fieldKind === 'list' || field.fieldKind === 'map') throw new Error(`"${name}" is a ${field.fieldKind}`)
-  if (field.message?.typeName === ANY) throw new Error(`"${name}" is a message of any type`)
+  if (field.message?.typeName === ANY) throw new Error(`"${name}" is a google.protobuf.Any`)
   if (rest.length === 0) {
     if (value === undefined) message.clear(field)
     else message.set(field, readValue(message, field, value, registry))
@@ -29,7 +29,10 @@ export function patch(message: ReflectMessage, path: readonly string[], value: u
   message.set(field, inner)
 }
 
-/** The value as a message of its kind has it: read from JSON, but for times, which JSON writes in another form. */
+/**
+ * Converts a JSON value for a field. Fields of well-known types such as Duration are handled directly, because their
+ * JSON form differs.
+ */
 function readValue({ desc }: ReflectMessage, field: DescField, value: unknown, registry: Registry): unknown {
   if (desc.typeName === 'google.protobuf.Duration') return field.name === 'seconds' ? BigInt(Number(value)) : value
   if (desc.typeName.startsWith('google.protobuf.')) return value

@@ -1,7 +1,8 @@
 /**
- * All that one Envoy is told: what its ruleset means, with what people configured for Envoy alone.
+ * Generates all xDS resources for one Envoy: renders its proxy config, then applies Envoy-specific settings,
+ * escape-hatch overrides and extensions.
  *
- * A piece of that which is broken takes away only what it is about, and is told as a problem.
+ * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
 import { messageOf } from '#base'
 import type { ProxyRuleset } from '#mesh'
@@ -14,15 +15,18 @@ import { withOwnResources } from './resources/own-resources.ts'
 import { resourcesOf } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 
-/** All that an Envoy should have. */
+/** Returns the desired resources for an Envoy. */
 export function resourcesFor(ruleset: ProxyRuleset, context: RenderContext): ProxyResources {
   for (const what of 'Unsupported' in ruleset ? ruleset.Unsupported : []) {
-    context.onProblem({ kind: 'listeners', names: [], reason: `not carried out: ${what}` })
+    context.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
   }
   return withHybridKeys(customized(ruleset, settingsOf(ruleset, context), context), context.envoy)
 }
 
-/** The same without all that nobody's safety depends on: for what Envoy refuses, which one of these things may be the cause of. */
+/**
+ * Returns the resources without access logs, tracing and optional extensions, which security does not depend on. Used
+ * as the fallback after a NACK that one of them may have caused.
+ */
 export function plainResourcesFor(ruleset: ProxyRuleset, context: RenderContext): ProxyResources {
   const settings = { accessLogs: { ...ruleset.AccessLogs, Enabled: false }, maxHeadersKb: maxHeadersKb(ruleset) }
   if (!('Extensions' in ruleset)) return customized(ruleset, settings, context)
@@ -56,7 +60,7 @@ function settingsOf(ruleset: ProxyRuleset, { messages, onProblem }: RenderContex
     onProblem({
       kind: 'listeners',
       names: [],
-      reason: 'AccessLogs.JSONFormat is no JSON object: logs have the usual format',
+      reason: 'AccessLogs.JSONFormat is not a JSON object: using the default log format',
     })
   }
   if (typeof tracing !== 'string' || tracing === '') return settings

@@ -1,5 +1,5 @@
 /**
- * What an Envoy is started with: who it is, which server tells it the rest, and how it is observed.
+ * Generates Envoy's bootstrap configuration: its node identity, its xDS server, and its admin and metrics settings.
  *
  * Source: docs/protocol/xds.md §1.
  */
@@ -15,67 +15,76 @@ import { addressAt, clusterAt, HTTP1, HTTP2, pathListener } from './static-resou
 import { statsSinks } from './stats-sinks.ts'
 import { fixedTags, parsedTags } from './stats-tags.ts'
 
-/** The server that tells a proxy its resources. */
+/** The xDS server that a proxy connects to. */
 export interface XdsServer {
   /** Its address, or the path of a Unix socket. */
   readonly at: HostPort | string
-  /** Whom to trust; without it the connection is not encrypted. */
+  /** How to verify the server. If absent, the connection is plaintext. */
   readonly tls?: {
-    /** Certificates in PEM. */
+    /** CA certificates, as PEM. */
     readonly roots: string
-    /** One of these must be in the server's certificate: names, addresses or URIs. */
+    /** The server's certificate must have one of these SANs: DNS names, IP addresses or URIs. */
     readonly names: readonly string[]
   }
   readonly token: string
 }
 
-/** What one proxy is started with. */
+/** Inputs to one proxy's bootstrap configuration. */
 export interface BootstrapOptions {
   readonly proxyId: string
-  /** The service that it stands for; of a gateway its own. */
+  /** The service that the proxy represents; for a gateway, the gateway's own name. */
   readonly service: string
   readonly datacenter: string
-  /** The node that it is registered on, where that is not the server's own. */
+  /** The node that the proxy is registered on, if it is not the server's node. */
   readonly node?: string
   readonly server: XdsServer
   /** The address of the admin interface, or the path of a Unix socket, which only Envoy's user can open. */
   readonly admin: HostPort | string
-  /** Where requests to `admin` are logged; otherwise as `accessLogs` says. */
+  /** Access log path for the admin interface; defaults to the `accessLogs` settings. */
   readonly adminLog?: string
-  /** Where it says whether it is ready. */
+  /** The address of the readiness listener. */
   readonly ready?: HostPort
-  /** Whether it also answers there what programs ask of Consul's proxy when they begin and end. */
+  /**
+   * Whether the readiness listener also serves consul-dataplane's lifecycle endpoints (graceful startup and shutdown).
+   */
   readonly answersLifecycle?: boolean
   readonly prometheus: {
     readonly path: string
-    /** A program on this machine that shows Envoy's metrics with others. */
+    /** The port of a local process that serves Envoy's metrics merged with others. */
     readonly backendPort?: number
-    /** Metrics on this machine that Envoy shows with its own. */
+    /** Local application metrics that Envoy serves together with its own. */
     readonly service?: ServiceMetrics
   }
   readonly omitDeprecatedTags: boolean
-  /** The proxy's `Config`, with what is configured for all. */
+  /** The proxy's `Config`, merged with proxy-defaults. */
   readonly config: Readonly<Record<string, unknown>>
   readonly accessLogs: AccessLogsConfig
   readonly environment: Environment
 }
 
-/** Envoy's own form of all that. */
+/** Envoy's bootstrap message. */
 export type Bootstrap = Message<'envoy.config.bootstrap.v3.Bootstrap'>
 
 const SERVER = 'local_agent'
 const ADMIN = 'self_admin'
 const METRICS = 'prometheus_backend'
 const SERVICE_METRICS = 'service_metrics'
-/** A template would replace all that is made here. */
+/** A template would replace the entire generated configuration. */
 const TEMPLATE = 'envoy_bootstrap_json_tpl'
 
-/** Makes the configuration that a proxy is started with. @throws BOOTSTRAP_SETTING */
+/**
+ * Builds a proxy's bootstrap configuration.
+ *
+ * @throws BOOTSTRAP_SETTING
+ */
 export function bootstrapOf(options: BootstrapOptions): Bootstrap {
   const { admin, config, environment, proxyId, service, node } = options
   const settings = new BootstrapSettings(config, environment)
   if (settings.text(TEMPLATE) !== undefined) {
-    throw invalid(TEMPLATE, 'templates are not supported; the keys envoy_…_json add to what Envoy is started with')
+    throw invalid(
+      TEMPLATE,
+      'templates are not supported; use the envoy_…_json keys to extend the bootstrap configuration',
+    )
   }
   const shown = shownPaths(options, settings)
   const { sinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
@@ -122,7 +131,10 @@ function adminLog({ adminLog: path, accessLogs: wanted }: BootstrapOptions) {
 
 const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version: 'V3' } as const
 
-/** After servers were down, what was denied meanwhile must not wait for Envoy's own half a minute between two attempts. */
+/**
+ * Envoy's default backoff is up to 30 s. Deny intentions written during a server outage must take effect sooner than
+ * that.
+ */
 const RECONNECT = { base_interval: '0.5s', max_interval: '3s' } as const
 
 const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
@@ -131,7 +143,7 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
   ads_config: {
     api_type: 'DELTA_GRPC',
     transport_api_version: 'V3',
-    // What Envoy says of itself is some 50 kB long.
+    // Envoy's node description is about 50 kB.
     set_node_on_first_message_only: true,
     grpc_services: [
       {
@@ -143,15 +155,16 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
 })
 
 /**
- * Jobs tell Consul's proxy to end when they have, and some fail where nobody answers. This one is ended by who started it, after its
- * programs: it goes on with their calls until then.
+ * Kubernetes Jobs call consul-dataplane's shutdown endpoint when they finish, and some fail if it does not respond.
+ * Here the call does nothing: the proxy keeps serving traffic until its supervisor stops it, after the application
+ * containers.
  */
 const LIFECYCLE: readonly Route[] = [
   { match: { path: '/graceful_startup' }, route: { cluster: ADMIN, prefix_rewrite: '/ready' } },
   { match: { path: '/graceful_shutdown' }, direct_response: { status: 200 } },
 ]
 
-/** The listeners for what others may see of Envoy's own interface. */
+/** Returns the listeners that expose selected paths of the admin interface. */
 function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, settings: BootstrapSettings) {
   const metrics = settings.address('envoy_prometheus_bind_addr')
   const stats = settings.address('envoy_stats_bind_addr')
@@ -185,7 +198,7 @@ function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, s
 
 const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : addressAt(at))
 
-/** The clusters on this machine that listeners lead to. */
+/** Returns the local clusters that those listeners route to. */
 function ownClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
   const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
@@ -198,7 +211,10 @@ function ownClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySe
   ]
 }
 
-/** Envoy only listens on its stream: it would wait for ever for a server whose machine is gone. */
+/**
+ * Envoy mostly reads from its xDS stream, so without TCP keepalive it would wait forever for a server whose host is
+ * gone.
+ */
 const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 30, keepalive_interval: 10, keepalive_probes: 3 } },
 }

@@ -1,38 +1,38 @@
 /**
- * Envoy's metrics and those of the application beside it, as one answer: Prometheus asks one port of each pod, and the application's own
- * may ask for a certificate.
+ * Metrics merging: serves Envoy's and the application's metrics in one response. Prometheus scrapes one port per pod,
+ * and the application's own port may require mTLS.
  */
 import type { HostPort } from '#base'
 import { typed } from '../messages.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
 
-/** Where Envoy's own interface shows them. */
+/** The Prometheus path of Envoy's admin interface. */
 export const OWN_METRICS = '/stats/prometheus'
-/** Each of both may take so long; Prometheus waits for ten seconds. */
+/** Timeout for each of the two requests. Prometheus times out after ten seconds. */
 const TIMEOUT_MS = 4_000
 
-/** Where an application shows its metrics. */
+/** The application's metrics endpoint. */
 export interface ServiceMetrics {
   readonly at: HostPort
   readonly path: string
 }
 
 interface Merged {
-  /** The path that shows both. */
+  /** The path that serves the merged metrics. */
   readonly path: string
   readonly service: ServiceMetrics
-  /** The clusters of both. */
+  /** The clusters for Envoy's metrics and for the application's. */
   readonly own: string
   readonly other: string
 }
 
-/** Text that means the same in Lua, whatever is in it. */
+/** Quotes an arbitrary string as a Lua literal. */
 const quoted = (text: string): string =>
   `"${[...Buffer.from(text)].map((byte) => `\\${String(byte).padStart(3, '0')}`).join('')}"`
 
 /**
- * Asks both, and answers with what they said. Where the application does not answer, Envoy's metrics come with a remark, which
- * Prometheus reads over.
+ * A Lua filter that fetches both sets of metrics and concatenates them. If the application's request fails, its metrics
+ * are replaced by a comment, which Prometheus ignores.
  */
 export const mergedMetrics = ({ path, service, own, other }: Merged): HttpFilter => ({
   name: 'envoy.filters.http.lua',

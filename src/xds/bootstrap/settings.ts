@@ -1,14 +1,14 @@
 /**
- * What is configured for Envoy's start: the `envoy_…` keys of a proxy's `Config`, which `proxy-defaults` fills for all.
+ * Parses Envoy's bootstrap settings: the `envoy_…` keys in a proxy's `Config`, with defaults from `proxy-defaults`.
  */
 import { type HostPort, parseHostPort } from '#base'
 import { xdsError } from '../errors.ts'
 
-/** Variables of the environment, which a setting may name in its place. */
+/** Environment variables, which a setting may reference. */
 export type Environment = Readonly<Record<string, string | undefined>>
 type Fields = Readonly<Record<string, unknown>>
 
-/** Reads the settings of one proxy. All of it throws BOOTSTRAP_SETTING for a value that cannot be meant. */
+/** Reads one proxy's settings. All methods throw BOOTSTRAP_SETTING for an invalid value. */
 export class BootstrapSettings {
   readonly #config: Fields
   readonly #environment: Environment
@@ -18,15 +18,15 @@ export class BootstrapSettings {
     this.#environment = environment
   }
 
-  /** A text; none where it is empty. */
+  /** Reads a string; undefined if it is empty. */
   text(key: string): string | undefined {
     const value = this.#config[key]
     if (value === undefined || value === null || value === '') return undefined
     if (typeof value === 'string') return value
-    throw invalid(key, 'it is not a text')
+    throw invalid(key, 'expected a string')
   }
 
-  /** "ip:port" where something listens. */
+  /** Reads an "ip:port" address. */
   address(key: string): HostPort | undefined {
     const text = this.text(key)
     if (text === undefined) return undefined
@@ -35,21 +35,21 @@ export class BootstrapSettings {
     return parsed
   }
 
-  /** A URL, or "$NAME" for that of a variable. */
+  /** Reads a URL, or "$NAME" to take the URL from an environment variable. */
   url(key: string): URL | undefined {
     const text = this.text(key)
     if (text === undefined) return undefined
     const named = /^\$\{?(\w+)\}?$/.exec(text)?.[1]
     const url = named === undefined ? text : this.#environment[named]
-    if (url === undefined || url === '') throw invalid(key, `the variable "${named}" is not set`)
+    if (url === undefined || url === '') throw invalid(key, `the environment variable "${named}" is not set`)
     if (!URL.canParse(url)) throw invalid(key, `"${url}" is not a URL`)
     return new URL(url)
   }
 
-  /** Labels written "name=value". */
+  /** Reads a list of "name=value" tags. */
   tags(key: string): Readonly<Record<string, string>> {
     const value = this.#config[key] ?? []
-    if (!Array.isArray(value)) throw invalid(key, 'it is not a list')
+    if (!Array.isArray(value)) throw invalid(key, 'expected a list')
     return Object.fromEntries(
       value.map((tag: unknown) => {
         const equals = typeof tag === 'string' ? tag.indexOf('=') : -1
@@ -59,12 +59,12 @@ export class BootstrapSettings {
     )
   }
 
-  /** One of Envoy's messages as JSON. Envoy itself judges what it says. */
+  /** Reads an Envoy message written as JSON. Envoy validates its content. */
   message(key: string): Fields | undefined {
     return this.messages(key)[0]
   }
 
-  /** Messages as JSON, with commas between them. */
+  /** Reads comma-separated JSON messages. */
   messages(key: string): readonly Fields[] {
     const text = this.text(key)
     if (text === undefined) return []
@@ -76,11 +76,11 @@ export class BootstrapSettings {
     }
     const messages = Array.isArray(parsed) ? parsed.flat() : []
     return messages.map((message: unknown) => {
-      if (typeof message !== 'object' || message === null) throw invalid(key, 'it is not an object')
+      if (typeof message !== 'object' || message === null) throw invalid(key, 'expected a JSON object')
       return { ...message }
     })
   }
 }
 
-/** Says that a setting cannot be used, and why. */
+/** Returns the error for an invalid setting. */
 export const invalid = (key: string, problem: string) => xdsError('BOOTSTRAP_SETTING', { key, problem })

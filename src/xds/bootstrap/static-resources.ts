@@ -1,5 +1,5 @@
 /**
- * Clusters and listeners that an Envoy has from its start: the way to its server, and to what it says of itself.
+ * Static clusters and listeners in Envoy's bootstrap configuration, for the xDS server and the admin interface.
  */
 import { isIP } from 'node:net'
 import type { HostPort } from '#base'
@@ -15,14 +15,14 @@ const speaking = (
 ): Partial<Cluster> => ({
   typed_extension_protocol_options: { [HTTP_OPTIONS]: typed(HTTP_OPTIONS, { explicit_http_config }) },
 })
-/** Spoken by what offers gRPC. */
+/** Protocol options for gRPC clusters. */
 export const HTTP2 = speaking({ http2_protocol_options: {} })
-/** Spoken by Envoy's own interface for administrators. */
+/** Protocol options for Envoy's admin interface. */
 export const HTTP1 = speaking({ http_protocol_options: {} })
 
 export const addressAt = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
 
-/** A cluster of one endpoint, whose name Envoy looks up where it has one. */
+/** Returns a single-endpoint cluster. If the address is a host name, Envoy resolves it with DNS. */
 export function clusterAt(name: string, address: Address, more: Partial<Cluster>): Cluster {
   const host = address.socket_address?.address
   return {
@@ -33,7 +33,7 @@ export function clusterAt(name: string, address: Address, more: Partial<Cluster>
   }
 }
 
-/** What one listener shows of a cluster on this machine. */
+/** A listener that exposes one path of a local cluster. */
 export interface ShownPath {
   readonly name: string
   readonly statPrefix: string
@@ -41,15 +41,15 @@ export interface ShownPath {
   readonly match: Message<'envoy.config.route.v3.RouteMatch'>
   readonly cluster: string
   readonly path: string
-  /** What else is answered there. */
+  /** Additional routes. */
   readonly besides?: readonly Route[]
-  /** What answers instead of the cluster. */
+  /** HTTP filters that respond instead of the cluster. */
   readonly filters?: readonly HttpFilter[]
   /** Whether a listener on `::` accepts IPv4 too, which is not Envoy's default. */
   readonly acceptsIPv4?: boolean
 }
 
-/** A listener for single paths: the rest of the interface stays closed. */
+/** Returns a listener that serves only the given paths, so that the rest of the admin interface stays private. */
 export function pathListener(shown: ShownPath): Listener {
   const { name, statPrefix, at, match, cluster, path, besides = [], filters = [] } = shown
   const routes = [

@@ -1,5 +1,5 @@
 /**
- * Where Envoy sends its metrics by itself.
+ * Stats sinks that Envoy pushes its metrics to: StatsD, DogStatsD and the telemetry collector.
  */
 import { isIP } from 'node:net'
 import { collectorSocket } from '#mesh'
@@ -19,7 +19,11 @@ export interface StatsSinks {
 
 const COLLECTOR = 'consul_telemetry_collector_loopback'
 
-/** The sinks that settings ask for. @throws BOOTSTRAP_SETTING */
+/**
+ * Builds the configured sinks.
+ *
+ * @throws BOOTSTRAP_SETTING
+ */
 export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsSinks {
   const statsd = sinkAddress(settings, 'envoy_statsd_url')
   const dogstatsd = sinkAddress(settings, 'envoy_dogstatsd_url')
@@ -59,14 +63,14 @@ const COLLECTOR_SINK: StatsSink = {
   }),
 }
 
-/** Envoy looks up no name here. */
+/** Envoy does not resolve host names in sink addresses. */
 function sinkAddress(settings: BootstrapSettings, key: string): Address | undefined {
   const url = settings.url(key)
   if (url === undefined) return undefined
   if (url.protocol === 'unix:' && key === 'envoy_dogstatsd_url') return { pipe: { path: url.pathname } }
   const host = url.hostname.replace(/^\[|\]$/g, '')
   if (url.protocol !== 'udp:' || isIP(host) === 0 || url.port === '') {
-    throw invalid(key, `"${url.href}" is not udp:// with an IP address and a port`)
+    throw invalid(key, `"${url.href}" is not a udp:// URL with an IP address and a port`)
   }
   return { socket_address: { address: host, port_value: Number(url.port), protocol: 'UDP' } }
 }

@@ -1,11 +1,11 @@
 /**
- * The labels of Envoy's metrics: whom a call went to, taken out of the names of clusters and listeners, and whose proxy it is.
+ * Stats tags for Envoy's metrics: the destination, extracted from cluster and listener names, and the source proxy.
  */
 import type { Message } from '../messages.ts'
 
 type TagSpecifier = Message<'envoy.config.metrics.v3.TagSpecifier'>
 
-/** The parts of a cluster's name, each with the expression whose second group it is. */
+/** A regex for each component of a cluster name. The second group captures the component. */
 const TARGET: Readonly<Record<string, string>> = {
   custom_hash: String.raw`((?:([^.]+)~)?(?:[^.]+\.)?[^.]+\.[^.]+\.(?:[^.]+\.)?[^.]+\.[^.]+\.[^.]+\.consul\.)`,
   service_subset: String.raw`((?:[^.]+~)?(?:([^.]+)\.)?[^.]+\.[^.]+\.(?:[^.]+\.)?[^.]+\.[^.]+\.[^.]+\.consul\.)`,
@@ -20,12 +20,12 @@ const TARGET: Readonly<Record<string, string>> = {
   full_target: String.raw`(((?:[^.]+~)?(?:[^.]+\.)?[^.]+\.[^.]+\.(?:[^.]+\.)?[^.]+\.[^.]+\.[^.]+)\.consul\.)`,
 }
 const CLUSTER = String.raw`^cluster\.`
-/** Services of other peers are never passed through, so their names have no such mark. */
+/** Peered services have no passthrough clusters, so their names never have this prefix. */
 const PASSED_THROUGH = '(?:passthrough~)?'
-/** These came later than the labels without "destination". */
+/** These tags are newer than the deprecated tags without "destination", and have no such form. */
 const ONLY_AS_DESTINATION: ReadonlySet<string> = new Set(['partition', 'peer'])
 
-/** The same for the listener of an upstream. */
+/** A regex for each component of an upstream listener's stat prefix. */
 const UPSTREAM: Readonly<Record<string, string>> = {
   service: String.raw`^(?:tcp|http)\.upstream(?:_peered)?\.(([^.]+)(?:\.[^.]+)?(?:\.[^.]+)?\.[^.]+\.)`,
   datacenter: String.raw`^(?:tcp|http)\.upstream\.([^.]+(?:\.[^.]+)?(?:\.[^.]+)?\.([^.]+)\.)`,
@@ -34,7 +34,7 @@ const UPSTREAM: Readonly<Record<string, string>> = {
   partition: String.raw`^(?:tcp|http)\.upstream\.([^.]+(?:\.[^.]+)?(?:\.([^.]+))?\.[^.]+\.)`,
 }
 
-/** Labels that are read out of the names of metrics. */
+/** Tags that are extracted from metric names. */
 export function parsedTags({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
   const parts = Object.entries(TARGET)
   const destination = parts.map(([part, expression]) => ({
@@ -48,6 +48,6 @@ export function parsedTags({ omitDeprecated }: { readonly omitDeprecated: boolea
   return [...destination, ...upstream, ...(omitDeprecated ? [] : deprecated)]
 }
 
-/** Labels that are the same for all metrics of a proxy. */
+/** Tags that have the same value on all metrics of a proxy. */
 export const fixedTags = (tags: Readonly<Record<string, string>>): TagSpecifier[] =>
   Object.entries(tags).map(([tag_name, fixed_value]) => ({ tag_name, fixed_value }))

@@ -1,6 +1,6 @@
 /**
- * What all services for programs beside Envoy have in common: whose token counts, how errors are told, and how a question is
- * followed whose answer changes.
+ * Helpers shared by the consul-dataplane gRPC services: authentication, error-to-status mapping, and unary and watch
+ * handlers.
  */
 import { aclError } from '#acl'
 import { HanseError, messageOf } from '#base'
@@ -8,23 +8,31 @@ import { codecError } from '#codec'
 import type { Endpoints, Rights } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus } from '#net'
 
-/** The metadata that carries the caller's token. */
+/** The gRPC metadata key for the ACL token. */
 const TOKEN = 'x-consul-token'
 const NO_TOKEN = 'An ACL token must be provided (via the `x-consul-token` metadata field) to call this endpoint'
-/** How long one question waits: after it, the token is looked at anew. */
+/** Wait time of each blocking query. The token is checked again after each one. */
 const WAIT_NS = 300_000_000_000
 
-/** The caller's own token: none of this agent stands in for it. */
+/** Returns the client's token. There is no fallback to this agent's default token. */
 export const tokenOf = (call: Pick<GrpcCall, 'metadata'>): string => call.metadata(TOKEN)
 
-/** The rights of a caller who has a token, where there is access control. @throws GrpcError for the anonymous; ACL_NOT_FOUND */
+/**
+ * Resolves the client's permissions. A token is required if ACLs are enabled.
+ *
+ * @throws GrpcError for an anonymous client; ACL_NOT_FOUND
+ */
 export async function requireToken(endpoints: Endpoints, call: GrpcCall): Promise<Rights> {
   const rights = await endpoints.rightsOf(tokenOf(call), call.remote.address)
   if (endpoints.acl.enabled && !rights.authenticated) throw new GrpcError(GRPC_STATUS.unauthenticated, NO_TOKEN)
   return rights
 }
 
-/** There are no others here. @throws GrpcError */
+/**
+ * Rejects any namespace or partition other than `default`.
+ *
+ * @throws GrpcError
+ */
 export function requireDefaults({
   Namespace,
   Partition,
@@ -34,11 +42,11 @@ export function requireDefaults({
 }): void {
   for (const [kind, name] of Object.entries({ namespace: Namespace, partition: Partition })) {
     if (name === '' || name === 'default') continue
-    throw new GrpcError(GRPC_STATUS.invalidArgument, `${kind} "${name}": there is only "default"`)
+    throw new GrpcError(GRPC_STATUS.invalidArgument, `${kind} "${name}": only "default" is supported`)
   }
 }
 
-/** A method with one answer. */
+/** Creates the handler for a unary method. */
 export const answering = (answer: (call: GrpcCall) => Promise<Buffer> | Buffer): GrpcHandler =>
   telling(async function* (call) {
     yield await answer(call)
@@ -48,7 +56,10 @@ interface Followed {
   readonly Index: number
 }
 
-/** A method that answers who has a token, at once and whenever `encode` makes something else of what `ask` gives. */
+/**
+ * Creates the handler for an authenticated watch method. It repeats a blocking query, and sends the first result and
+ * each result whose encoding differs from the previous one.
+ */
 export const following = <R extends Followed>(
   endpoints: Endpoints,
   ask: (wait: { readonly MinQueryIndex: number; readonly MaxQueryTime: number }, call: GrpcCall) => Promise<R>,
@@ -58,7 +69,7 @@ export const following = <R extends Followed>(
     let last: Buffer | undefined
     for (let MinQueryIndex = 0; !call.signal.aborted; ) {
       const reply = await ask({ MinQueryIndex, MaxQueryTime: WAIT_NS }, call)
-      // The token may be gone since the last answer.
+      // The token may have been deleted since the last response.
       await requireToken(endpoints, call)
       const answer = encode(reply, call)
       if (answer && !last?.equals(answer)) yield answer
@@ -68,7 +79,7 @@ export const following = <R extends Followed>(
     throw call.signal.reason
   })
 
-/** Gives errors the status by which gRPC's clients know them. */
+/** Maps a handler's errors to gRPC status codes. */
 const telling = (handler: GrpcHandler): GrpcHandler =>
   async function* (call) {
     try {

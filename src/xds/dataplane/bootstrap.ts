@@ -1,4 +1,7 @@
-/** What a program needs to start Envoy for a proxy of the catalog: DataplaneService. */
+/**
+ * DataplaneService: gives consul-dataplane the parameters for the Envoy bootstrap configuration of a proxy in the
+ * catalog.
+ */
 import { fromJson, type JsonObject, toBinary } from '@bufbuild/protobuf'
 import { StructSchema } from '@bufbuild/protobuf/wkt'
 import {
@@ -15,12 +18,12 @@ import type { State } from '#state'
 import { filterLogs } from '../resources/access-logs.ts'
 import { answering, requireDefaults, requireToken } from './answering.ts'
 
-/** By number: the list of servers, certificates for edges, what Envoy is started with. */
+/** Feature enum values: server discovery, edge certificate management, Envoy bootstrap configuration. */
 const SUPPORTED = [1, 2, 3]
-/** Cryptography that is certified by FIPS 140. */
+/** Feature enum value for FIPS 140 certified cryptography. */
 const FIPS = 4
 
-/** Tells what else can be asked here. */
+/** Handles GetSupportedDataplaneFeatures. */
 export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
   answering(async (call) => {
     await requireToken(endpoints, call)
@@ -28,7 +31,10 @@ export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
     return DataplaneFeatures.encode({ Features })
   })
 
-/** Tells whose proxy it is and how it is configured, to who may write the service behind it. */
+/**
+ * Handles GetEnvoyBootstrapParams: returns a proxy's identity and configuration. Requires `service:write` on its
+ * service.
+ */
 export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler =>
   answering(async (call) => {
     const rights = await requireToken(endpoints, call)
@@ -40,7 +46,7 @@ export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler 
       const question = { service: service ? serviceOf(service) : '', mode: '', meshGatewayMode: '', upstreams: [] }
       return { node: found, proxy: service, defaults: resolveServiceConfig(entrySource(tx), question) }
     }).value
-    // Who may not read a service does not learn that it is there.
+    // A client that may not read the service must not learn that it exists.
     if (!node || !proxy || !rights.allows.serviceRead(serviceOf(proxy))) {
       throw new GrpcError(GRPC_STATUS.notFound, 'Service not found')
     }
@@ -61,5 +67,5 @@ export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler 
     })
   })
 
-/** A gateway stands for itself. */
+/** The service that a proxy represents; for a gateway, its own name. */
 const serviceOf = ({ Proxy: proxy, Service }: NodeService): string => proxy.DestinationServiceName || Service

@@ -1,10 +1,12 @@
-/** The roots of the mesh, and certificates that it signs: ConnectCAService. */
+/**
+ * ConnectCAService: streams the mesh's CA roots and signs certificates.
+ */
 import { CASignRequest, DCSpecificRequest, GrpcSignRequest, GrpcSignResponse, WatchRootsResponse } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import type { GrpcHandler } from '#net'
 import { answering, following, requireToken, tokenOf } from './answering.ts'
 
-/** Tells all roots that are trusted, at once and whenever they change. */
+/** Handles WatchRoots: sends all trusted roots immediately and after each change. */
 export const watchRoots = (endpoints: Endpoints): GrpcHandler =>
   following(
     endpoints,
@@ -14,7 +16,7 @@ export const watchRoots = (endpoints: Endpoints): GrpcHandler =>
       return endpoints.call(connectCa.roots, args, { signal, remoteAddress: remote.address })
     },
     ({ ActiveRootID, TrustDomain, Roots }) =>
-      // There is no authority yet.
+      // The CA is not initialized yet.
       ActiveRootID === ''
         ? undefined
         : WatchRootsResponse.encode({
@@ -28,7 +30,7 @@ export const watchRoots = (endpoints: Endpoints): GrpcHandler =>
           }),
   )
 
-/** Signs a certificate for who may have its name. */
+/** Handles Sign: signs a CSR if the token is authorized for the identity in it. */
 export const sign = (endpoints: Endpoints): GrpcHandler =>
   answering(async (call) => {
     await requireToken(endpoints, call)

@@ -1,12 +1,12 @@
 /**
- * Questions of DNS, for programs that answer them on a machine without an agent: with what the caller's token may see, or, without one,
- * with what the DNS port tells.
+ * DNSService: resolves DNS queries for consul-dataplane on hosts without an agent. Results are filtered by the client's
+ * token; without a token they are the same as on the DNS port.
  */
 import { GrpcDnsRequest, GrpcDnsResponse } from '#codec'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
 import { answering, tokenOf } from './answering.ts'
 
-/** Answers one message; undefined for what deserves no answer. */
+/** Answers one DNS message; returns undefined if the message must be dropped. */
 export type AnswerDns = (
   message: Buffer,
   transport: 'tcp' | 'udp',
@@ -21,6 +21,6 @@ export const queryDns = (answer: AnswerDns): GrpcHandler =>
     const { Message, Protocol } = GrpcDnsRequest.decode(call.message)
     const transport = Protocol === TCP ? 'tcp' : 'udp'
     const Answer = await answer(Message ?? Buffer.alloc(0), transport, call.remote.address, tokenOf(call))
-    if (!Answer) throw new GrpcError(GRPC_STATUS.invalidArgument, 'this is no question of DNS')
+    if (!Answer) throw new GrpcError(GRPC_STATUS.invalidArgument, 'the message is not a valid DNS query')
     return GrpcDnsResponse.encode({ Message: Answer })
   })

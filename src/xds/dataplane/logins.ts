@@ -1,4 +1,6 @@
-/** A token for what an identity provider says, and its end: ACLService, as `/v1/acl/login` and `/v1/acl/logout`. */
+/**
+ * ACLService: auth method login and logout over gRPC, equivalent to `/v1/acl/login` and `/v1/acl/logout`.
+ */
 import { aclError } from '#acl'
 import { ACLLoginRequest, ACLLogoutRequest, GrpcLoginRequest, GrpcLoginResponse, GrpcLogoutRequest } from '#codec'
 import { acl, type Endpoints } from '#endpoints'
@@ -21,7 +23,7 @@ export const login = (endpoints: Endpoints): GrpcHandler =>
     return GrpcLoginResponse.encode({ Token: { AccessorID, SecretID } })
   })
 
-/** Ends the token that the request names. */
+/** Destroys the token named in the request. */
 export const logout = (endpoints: Endpoints): GrpcHandler =>
   answering(async (call) => {
     const { Token, Datacenter } = GrpcLogoutRequest.decode(call.message)

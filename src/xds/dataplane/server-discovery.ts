@@ -1,13 +1,15 @@
-/** Which servers a datacenter has, so that a program beside Envoy can go on at another one. */
+/**
+ * ServerDiscoveryService: streams the datacenter's servers, so that consul-dataplane can fail over to another server.
+ */
 import { ServiceSpecificRequest, WatchServersRequest, WatchServersResponse } from '#codec'
 import { type Endpoints, health } from '#endpoints'
 import type { GrpcHandler } from '#net'
 import { following } from './answering.ts'
 
-/** The service of the catalog that all servers are. */
+/** The catalog service that all servers are registered under. */
 const SERVERS = 'consul'
 
-/** Tells the servers that are alive, at once and whenever they change. */
+/** Handles WatchServers: sends the healthy servers immediately and after each change. */
 export const watchServers = (endpoints: Endpoints): GrpcHandler =>
   following(
     endpoints,

@@ -1,4 +1,6 @@
-/** The services for programs beside Envoy, such as Consul's dataplane, by their methods. */
+/**
+ * Maps the gRPC method paths that consul-dataplane and similar clients use to their handlers.
+ */
 import type { Endpoints } from '#endpoints'
 import type { GrpcHandler } from '#net'
 import type { State } from '#state'
@@ -8,14 +10,14 @@ import { type AnswerDns, queryDns } from './dns.ts'
 import { login, logout } from './logins.ts'
 import { watchServers } from './server-discovery.ts'
 
-/** What the services answer with. */
+/** Dependencies of the dataplane services. */
 export interface DataplaneDependencies {
   readonly endpoints: Endpoints
   readonly state: State
   readonly dns: AnswerDns
 }
 
-/** Makes the handler of each method. */
+/** Creates the handler for each method. */
 export function dataplaneServices({ endpoints, state, dns }: DataplaneDependencies): ReadonlyMap<string, GrpcHandler> {
   return new Map([
     ['/hashicorp.consul.serverdiscovery.ServerDiscoveryService/WatchServers', watchServers(endpoints)],

@@ -1,9 +1,11 @@
 /**
- * One stream of delta xDS: what Envoy has, what it should have, and which responses may be sent next. Pure: time is an argument.
+ * State machine of one delta xDS stream: the resources that Envoy has, the desired resources, and the responses that
+ * may be sent next. Pure: the time is passed as an argument.
  *
- * Make before break: a listener, a route table or an aggregate cluster waits until the clusters that it names are warm, and
- * resources are removed after all that referred to them. Envoy withholds its ACK of clusters while any one warms, which may take
- * minutes, so every wait has a limit: a short one for resources that enforce intentions.
+ * Make before break: a listener, route configuration or aggregate cluster waits until the clusters that it references
+ * are warm, and a resource is removed only after its last reference. Envoy withholds the CDS ACK while any cluster is
+ * warming, which can take minutes, so every wait has a timeout. The timeout is short for resources that enforce
+ * intentions.
  *
  * Source: docs/protocol/xds.md §3, §8.
  */
@@ -17,18 +19,18 @@ import { Subscription } from './subscription.ts'
 import { FAILING_CLOSED } from './treatment.ts'
 
 const ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
-/** Resources that others refer to, in the order of their removal. */
+/** The resource types that other resources reference, in removal order. */
 const REFERRED: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
-/** How long intentions, and further changes of clusters, wait for the ACK of clusters. */
+/** How long intention updates and further cluster changes wait for the CDS ACK. */
 export const STALL_MS = 250
-/** How long other resources wait for a new cluster. */
+/** How long other resources wait for a new cluster to warm. */
 export const WARMING_MS = 10_000
-/** How long a new cluster is left warming while its endpoints are not known. Envoy starts only after that. */
+/** How long a new cluster is left warming while its endpoints are pending. Envoy's startup waits for this. */
 export const PENDING_MS = 3_000
-/** Responses of clusters without an ACK. */
+/** Maximum number of unACKed CDS responses. */
 const MAX_IN_FLIGHT = 128
-/** The same for listeners and for routes. All but the first hold intentions only. */
+/** Maximum number of unACKed LDS or RDS responses. All but the first contain only intention updates. */
 const MAX_AHEAD = 4
 
 /** The state of one stream. */
@@ -44,14 +46,14 @@ export class DeltaStream {
   #isHolding = false
   #holdsIntentions = false
   #intentionsHeldSinceMs: number | undefined
-  /** By the names of endpoints that are not known. */
+  /** Keyed by the names of pending endpoints. */
   readonly #pendingSinceMs = new Map<string, number>()
 
   /**
-   * Sets what the proxy should have from now on.
+   * Sets the desired resources.
    *
-   * @param substitutes - sent in place of resources of the same name that Envoy rejects
-   * @param codec - lets the stream close single parts of a rejected listener or route table
+   * @param substitutes - sent instead of same-named resources that Envoy rejects
+   * @param codec - lets the stream disable individual parts of a rejected listener or route configuration
    */
   update(
     resources: EncodedResources,
@@ -79,12 +81,14 @@ export class DeltaStream {
     }
   }
 
-  /** Has all that Envoy has rejected sent again: a port may be free now, or a file there. */
+  /**
+   * Schedules all rejected resources to be sent again: a port may have become free, or a missing file may now exist.
+   */
   retry(): void {
     this.#fallbacks.retry(this.#subscriptions)
   }
 
-  /** What Envoy should have and rejects. */
+  /** The desired resources that Envoy currently rejects. */
   get refusals(): readonly Refusal[] {
     return this.#fallbacks.refusals(this.#subscriptions)
   }
@@ -93,22 +97,22 @@ export class DeltaStream {
     return this.#fallbacks.isolates || [...this.#subscriptions.values()].some(({ rejections }) => rejections.size > 0)
   }
 
-  /** The memory of the names and versions that came from the client. */
+  /** Memory used by the resource names and versions that the client sent. */
   get clientBytes(): number {
     let bytes = 0
     for (const { clientBytes } of this.#subscriptions.values()) bytes += clientBytes
     return bytes
   }
 
-  /** When next() may have more to send though nothing happens; undefined where it waits for no time. */
+  /** The time at which next() must be called again even without an event; undefined if no timeout is pending. */
   get wakeMs(): number | undefined {
     return this.#wakeMs === Infinity ? undefined : this.#wakeMs
   }
 
   /**
-   * Takes a request of Envoy.
+   * Processes a request from Envoy.
    *
-   * @returns what it rejects, where that is news. After the NACK of several resources the one at fault is not known yet.
+   * @returns a new NACK, if there is one. After a NACK of several resources the invalid one is not known yet.
    */
   request(request: DeltaRequest): Refusal | undefined {
     const { kind, responseNonce, refusal: reason } = request
@@ -127,18 +131,18 @@ export class DeltaStream {
       this.#fallbacks.acked(response, subscription)
       return undefined
     }
-    // To send a removal again that Envoy rejects by itself would never end.
+    // Resending a removal that Envoy rejects on its own would loop forever.
     if (response.resources.length === 0) return { kind, names: response.removed, reason }
     const rejected = subscription.nacked(response, reason)
     return rejected && { kind, names: [rejected.name], reason }
   }
 
-  /** The parts of listeners and route tables that were found to be at fault since the last call. */
+  /** Returns the parts of listeners and route configurations that were found to be invalid since the last call. */
   takeFaults(): readonly Refusal[] {
     return this.#fallbacks.takeFaults()
   }
 
-  /** The responses that may be sent now; they count as sent. */
+  /** Returns the responses that may be sent now, and records them as sent. */
   next(nowMs = 0): DeltaResponse[] {
     const resources = this.#resources
     if (!resources) return []
@@ -162,13 +166,19 @@ export class DeltaStream {
     return []
   }
 
-  /** Whether Envoy has a resource, and has ACKed all that enforces intentions. Call it after next() has returned nothing. */
+  /**
+   * Whether Envoy has a resource and has ACKed everything that enforces intentions. Call this after next() has returned
+   * nothing.
+   */
   hasTaken(kind: ResourceKind, name: string): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['listeners', 'routes'])
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
-  /** The cluster that keeps Envoy from ACKing may be one of those that are to be removed. */
+  /**
+   * Does not wait for the CDS ACK indefinitely, because the cluster that blocks the ACK may be one that is due for
+   * removal.
+   */
   #mayRemove(): boolean {
     if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
     const inFlight = this.#subscriptions.get('clusters')?.inFlight ?? []
@@ -179,7 +189,7 @@ export class DeltaStream {
     return kinds.some((kind) => this.#subscriptions.get(kind)?.inFlight.length)
   }
 
-  /** Whether a time has not come yet. If so, the stream wakes then. */
+  /** Whether a deadline is still in the future. If so, schedules a wake-up for it. */
   #isBefore(untilMs: number): boolean {
     if (this.#nowMs >= untilMs) return false
     this.#wakeMs = Math.min(this.#wakeMs, untilMs)
@@ -198,7 +208,7 @@ export class DeltaStream {
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
       : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
     const resources = subscription.nextBatch(ready)
-    // Envoy would wait for these until its timeout, and withhold the ACK of clusters meanwhile.
+    // Envoy would wait for these until its timeout, and withhold the CDS ACK in the meantime.
     const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []
     const missing = awaited.filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
     const isFirst = subscription.isWildcard && !subscription.isAnswered && subscription.known.size === 0
@@ -207,10 +217,13 @@ export class DeltaStream {
     return this.#send(kind, subscription, resources, [...removed, ...missing])
   }
 
-  /** Intentions do not wait for the ACK of the response before: on a slow link it queues behind Envoy's large requests. */
+  /**
+   * Intention updates do not wait for the previous response's ACK, which on a slow link queues behind Envoy's large
+   * requests.
+   */
   #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
     if (subscription.inFlight.length >= MAX_AHEAD || subscription.isBisecting) return undefined
-    // A new listener may need the removal of the one whose address it takes.
+    // A new listener may depend on the removal of the listener whose address it takes over.
     const urgent = this.#unsent(kind, subscription, all).filter(
       (each) => each.enforces && (kind === 'routes' || subscription.has(each.name)),
     )
@@ -236,7 +249,7 @@ export class DeltaStream {
     const gone = [...known.keys()].filter(isGone)
     if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
     if (kind === 'routes') return { ready, removed: [] }
-    // A new listener may take over the address of one that goes, so both are in one response.
+    // A new listener may take over the address of a removed listener, so both must be in the same response.
     return {
       ready: ready.filter(({ name, enforces }) => enforces || known.has(name)),
       removed: [...closed, ...gone.filter((name) => accepted.get(name)?.enforces ?? true)],
@@ -256,20 +269,20 @@ export class DeltaStream {
     return response
   }
 
-  /** Envoy waits for the children of what it gets, though it has had them before. */
+  /** When Envoy receives a resource, it waits for the resource's children (EDS or RDS) even if it already had them. */
   #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
     const childKind = CHILD_KIND[kind]
     const children = childKind && this.#subscriptions.get(childKind)
     for (const resource of resources) for (const name of resource.children) children?.expect(name)
   }
 
-  /** The next step of the search for parts that Envoy rejects. */
+  /** Runs the next step of the search for the parts that Envoy rejects. */
   #probe(all: EncodedResources): DeltaResponse[] {
     const listeners = this.#subscriptions.get('listeners')
     if (!this.#fallbacks.isolates || !listeners || listeners.inFlight.length > 0) return []
     const trial = this.#fallbacks.nextTrial((probe) => !this.#waitsForClusters(probe, all))
     if (trial) return [this.#send('listeners', listeners, [trial.probe], [], trial)]
-    // A search may have ended just now, and its result is unsent.
+    // A search may have just finished, and its result has not been sent yet.
     return (['listeners', 'routes'] as const).flatMap((kind) => this.#changes(kind, all) ?? [])
   }
 
@@ -284,7 +297,7 @@ export class DeltaStream {
     return unsent
   }
 
-  /** The version of a resource that Envoy should be sent; undefined where it keeps what it has. */
+  /** Returns the version of a resource to send; undefined if Envoy should keep its current version. */
   #offered(
     kind: ResourceKind,
     subscription: Subscription,
@@ -306,7 +319,10 @@ export class DeltaStream {
     return this.#fallbacks.offered(kind, subscription, name)
   }
 
-  /** Envoy activates an aggregate cluster at once: in place of a working cluster it would have no endpoints for a moment. */
+  /**
+   * Envoy activates an aggregate cluster immediately. If it replaced a working cluster, it would briefly have no
+   * endpoints.
+   */
   #waitsForMembers({ name, clusters: members }: EncodedResource, all: EncodedResources): boolean {
     if (members.length === 0 || !this.#subscriptions.get('clusters')?.has(name)) return false
     const waits = members.some((member) => this.#isWarming(member, all))
@@ -325,7 +341,7 @@ export class DeltaStream {
     return true
   }
 
-  /** Whether a cluster is unsent, or is sent and still worth waiting for. */
+  /** Whether a cluster has not been sent yet, or was sent and is still within its warming timeout. */
   #isWarming(name: string, all: EncodedResources): boolean {
     const clusters = this.#subscriptions.get('clusters')
     if (!clusters) return false

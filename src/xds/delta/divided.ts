@@ -1,8 +1,9 @@
 /**
- * A listener or route table as a list of parts that can be closed one by one: filter chains, virtual hosts and routes. Pure.
+ * Splits a listener or route configuration into parts that can be closed (disabled) individually: filter chains,
+ * virtual hosts and routes. Pure.
  *
- * A closed part keeps its match, so that its traffic is rejected and does not fall through to another service. Where the match
- * itself is invalid, the part keeps as much of it as is valid.
+ * A closed part keeps its match, so that its traffic is rejected instead of falling through to another service. If the
+ * match itself is invalid, the part keeps as much of it as is valid.
  */
 import { typed } from '../messages.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
@@ -15,35 +16,35 @@ type RouteMatch = NonNullable<Route['match']>
 
 export const isDivisible = (kind: ResourceKind): kind is DivisibleKind => kind === 'listeners' || kind === 'routes'
 
-/** One part. The first of a resource is its frame: all fields that belong to no other part. */
+/** One part of a resource. The first part is the frame: all fields that belong to no other part. */
 export interface Part {
-  /** Names the part in reports, and finds it in other versions of the resource. */
+  /** Identifies the part in reports and across versions of the resource. */
   readonly label: string
-  /** The index of the part that contains it; undefined for the frame. */
+  /** The index of the enclosing part; undefined for the frame. */
   readonly parent: number | undefined
   readonly value: object
-  /** Its closed forms, the most exact first. */
+  /** Replacements that reject the part's traffic, narrowest match first. */
   readonly closed: readonly object[]
 }
 
-/** The form of each part, by index; undefined leaves the part out. */
+/** The variant chosen for each part, by index; undefined omits the part. */
 export type Choice = readonly (object | undefined)[]
 
 export interface Divided {
   readonly parts: readonly Part[]
   readonly assemble: (choice: Choice) => DivisibleResource
-  /** Whether a resource of these parts is better than none. */
+  /** Whether a resource with these parts is better than no resource. */
   readonly serves: (choice: Choice) => boolean
 }
 
 export const divided = (kind: DivisibleKind, resource: DivisibleResource): Divided =>
   kind === 'listeners' ? dividedListener(resource) : dividedRoutes(resource)
 
-/** Whether a part is there, and not closed. */
+/** Whether a part is present and not closed. */
 export const isOpen = ({ closed }: Part, form: object | undefined): boolean =>
   form !== undefined && !closed.includes(form)
 
-/** The resource with those parts closed for which `write` throws; undefined where nothing is left. */
+/** Returns the resource with every part closed for which `write` throws; undefined if nothing usable remains. */
 export function withWritableParts(
   { parts, assemble, serves }: Divided,
   write: (resource: DivisibleResource) => unknown,
@@ -101,7 +102,7 @@ function dividedRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfigurati
     (domain) => domain,
   )
   const isOwn = (domain: string) => claims.get(domain)?.length === 1 && /^[!-~]+$/.test(domain)
-  /** Closed routes whose match is wider than the one that was asked for. */
+  /** Closed routes whose match is wider than the configured match. */
   const widened = new Set<Route>()
   const ranges = hosts.map(({ routes = [], ...host }) => {
     const at = parts.length
@@ -143,10 +144,13 @@ const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualH
   routes: [{ match: { prefix: '/' }, ...UNAVAILABLE }],
 })
 
-/** A route table that responds to every request with 503. */
+/** Returns a route configuration that responds to every request with 503. */
 export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
 
-/** A closed route for the literal part of a match's path. There is none where that is every path: it would identify no service. */
+/**
+ * Returns a closed route for the literal prefix of a match's path. Returns none if that prefix matches every path,
+ * because it would not identify a service.
+ */
 function widenedRoutes(match: RouteMatch): Route[] {
   const literal = literalPathOf(match)
   if (literal.length <= 1 && match.path === undefined) return []
@@ -155,7 +159,7 @@ function widenedRoutes(match: RouteMatch): Route[] {
   return [{ match: { [field]: literal, ...(ignoresCase ? { case_sensitive: false } : {}) }, ...UNAVAILABLE }]
 }
 
-/** The text that every path of a match begins with. */
+/** Returns the literal prefix that all paths of a match share. */
 function literalPathOf({ path, prefix, path_separated_prefix, safe_regex }: RouteMatch): string {
   const regex = safe_regex?.regex
   if (regex === undefined) return path ?? prefix ?? path_separated_prefix ?? ''
@@ -165,8 +169,8 @@ function literalPathOf({ path, prefix, path_separated_prefix, safe_regex }: Rout
 }
 
 /**
- * A widened route must not close the routes of others that it overlaps. It moves down to the first route for a shorter prefix,
- * which is the one that its requests would fall through to.
+ * A widened route must not shadow other routes that it overlaps. It is moved down to just before the first route with a
+ * shorter prefix, which its requests would otherwise fall through to.
  */
 function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>): Route[] {
   const moved: Route[] = []
@@ -187,13 +191,13 @@ function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>)
   return [...moved, ...waiting]
 }
 
-/** The listener in which Envoy validates parts. */
+/** The name of the probe listener, which is used to have Envoy validate parts. */
 export const PROBE = 'hanse_validation_probe'
 
-/** No socket is opened and no connection is handed to it, so a probe has no effect on traffic. */
+/** The probe binds no socket and receives no connections, so it does not affect traffic. */
 const UNREACHABLE = { name: PROBE, address: addressOf({ Address: '127.255.255.254', Port: 1 }), bind_to_port: false }
 
-/** A listener that Envoy accepts if the content of a resource is valid. */
+/** Builds a listener that Envoy accepts if and only if the resource's content is valid. */
 export function probeOf(kind: DivisibleKind, resource: DivisibleResource): Listener {
   if (kind === 'listeners') {
     const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
@@ -202,7 +206,7 @@ export function probeOf(kind: DivisibleKind, resource: DivisibleResource): Liste
   const routes: RouteConfiguration = resource
   const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
     stat_prefix: PROBE,
-    // The default is another for inline routes than for those of RDS.
+    // The default of `validate_clusters` differs between inline and RDS routes.
     route_config: { validate_clusters: false, ...routes },
     http_filters: [
       { name: 'envoy.filters.http.router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) },

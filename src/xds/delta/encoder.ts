@@ -1,8 +1,9 @@
 /**
- * Resources as they travel: each with its name and a version that is a hash of its content, so that equal ones are never sent
- * again, whichever server says so.
+ * Encodes xDS resources for the wire. A resource's version is a hash of its content, so an unchanged resource is never
+ * resent, even after Envoy reconnects to another server.
  *
- * Many proxies get equal resources, and most resources are the same after a change: those are written once.
+ * Many proxies get identical resources, and most resources survive a change, so encoded resources are memoized and kept
+ * in an LRU cache.
  */
 import { createHash, hash } from 'node:crypto'
 import { messageOf } from '#base'
@@ -15,27 +16,27 @@ import { referencesOf } from './references.ts'
 import { FAILING_CLOSED } from './treatment.ts'
 import { messageBytes, resourceBytes } from './wire.ts'
 
-/** The kind of which the children of a kind are. */
+/** The child resource type of each type: EDS for clusters, RDS for listeners. */
 export const CHILD_KIND: Readonly<Partial<Record<ResourceKind, ResourceKind>>> = {
   clusters: 'endpoints',
   listeners: 'routes',
 }
 
-/** Resources that are kept after the streams that had them. */
+/** Maximum number of encoded resources in the LRU cache, which outlives the streams that used them. */
 const MAX_KEPT = 10_000
-/** Their size. The endpoints of a large service alone may be hundreds of kilobytes, at each of its changes. */
+/** Maximum size of the cache. The endpoints of one large service can take hundreds of kilobytes per change. */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024
 
 /** Encodes the resources of all proxies of a server. */
 export class ResourceEncoder {
-  /** For what people wrote. */
+  /** Also used to parse user-supplied messages. */
   readonly messages: MessageWriter
-  /** By the object that a resource is. */
+  /** Memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
-  /** By version, those that were asked for last at the end. */
+  /** LRU cache by version, most recently used last. */
   readonly #kept = new Map<string, EncodedResource>()
   #keptBytes = 0
-  /** By the first of some resources: those that were last told with it. */
+  /** The most recently encoded set of resources, keyed by its first resource. */
   readonly #last = new WeakMap<EncodedResource, ReadonlyMap<string, EncodedResource>>()
   readonly #assignments: LoadAssignmentWriter
 
@@ -49,9 +50,10 @@ export class ResourceEncoder {
   }
 
   /**
-   * All resources of one proxy, by name. One that cannot be encoded is treated like one that Envoy rejects.
+   * Encodes all resources of one proxy, by name. A resource that cannot be encoded is treated like one that Envoy
+   * rejects.
    *
-   * @param onProblem - told of each such resource
+   * @param onProblem - called for each such resource
    */
   encode(
     resources: ProxyResources,
@@ -69,7 +71,7 @@ export class ResourceEncoder {
     }
   }
 
-  /** The same for the resources of one kind. */
+  /** Like encode(), for the resources of one type. */
   encodeKind<K extends ResourceKind>(
     kind: K,
     resources: ProxyResources[K],
@@ -94,17 +96,21 @@ export class ResourceEncoder {
     return this.#shared(all)
   }
 
-  /** Encodes one listener or route table. @throws XDS_MESSAGE_INVALID */
+  /**
+   * Encodes one listener or route configuration.
+   *
+   * @throws XDS_MESSAGE_INVALID
+   */
   encodeOne(kind: DivisibleKind, resource: DivisibleResource): EncodedResource {
     return this.#encoded(kind, resource.name ?? '', resource)
   }
 
-  /** The reverse of encodeOne(). Streams keep bytes only, since few ever need more. */
+  /** The inverse of encodeOne(). Streams keep only the bytes, because few ever need the decoded form. */
   decode(kind: DivisibleKind, { bytes }: EncodedResource): DivisibleResource {
     return this.messages.decoded(RESOURCE_KINDS[kind].message, messageBytes(bytes))
   }
 
-  /** The replacement of a listener or route table that cannot be encoded. */
+  /** Returns the fallback for a listener or route configuration that cannot be encoded. */
   #instead(
     kind: DivisibleKind,
     resource: DivisibleResource,
@@ -118,7 +124,7 @@ export class ResourceEncoder {
     return rest ? this.encodeOne(kind, rest) : lastGood
   }
 
-  /** The same object for all proxies that are told the same. */
+  /** Deduplicates the map, so that proxies with identical resources share one object. */
   #shared(all: ReadonlyMap<string, EncodedResource>): ReadonlyMap<string, EncodedResource> {
     const [first] = all.values()
     if (!first) return all
@@ -131,7 +137,7 @@ export class ResourceEncoder {
   #encoded(kind: ResourceKind, name: string, resource: object): EncodedResource {
     const known = this.#known.get(resource)
     if (known) return known
-    // Endpoints are written faster than they are turned into text.
+    // For endpoints, encoding and hashing the bytes is faster than JSON.stringify().
     const message = kind === 'endpoints' ? this.#assignments.parts(resource) : undefined
     const version = message ? hashOf(message) : hash('sha256', `${kind} ${JSON.stringify(resource)}`)
     const encoded = this.#kept.get(version) ?? this.#made(kind, name, version, resource, message)

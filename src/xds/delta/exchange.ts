@@ -1,5 +1,5 @@
 /**
- * What Envoy and this server say to each other, as values.
+ * Types for the requests, responses and resources of a delta xDS stream.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
 
@@ -7,48 +7,48 @@ import type { ResourceKind } from '../resources/kinds.ts'
 export interface EncodedResource {
   readonly name: string
   readonly version: string
-  /** As it stands in an answer, with name and version. */
+  /** The serialized resource as it appears in a response, including its name and version. */
   readonly bytes: Uint8Array
-  /** The resources that Envoy asks for anew when it gets this one. */
+  /** The child resources (EDS or RDS) that Envoy requests again when it receives this resource. */
   readonly children: readonly string[]
-  /** The clusters that it sends traffic to. For a cluster: the members of an aggregate. */
+  /** The clusters that the resource routes to. For an aggregate cluster, its members. */
   readonly clusters: readonly string[]
-  /** Whether it enforces intentions, so that an outdated version lets denied callers in. */
+  /** Whether the resource enforces intentions, so that a stale version could admit denied callers. */
   readonly enforces: boolean
 }
 
-/** The kinds of resources that can hold the configuration of several services. */
+/** The resource types that can contain the configuration of several services. */
 export type DivisibleKind = Extract<ResourceKind, 'listeners' | 'routes'>
 
-/** How the resources of one proxy are treated when they are incomplete, or Envoy rejects them. */
+/** How one proxy's resources are handled when they are incomplete or Envoy rejects them. */
 export interface Treatment {
-  /** Whether a rejected listener or route table must not stay in its last good version. */
+  /** Whether a rejected listener or route configuration must fail closed instead of keeping its last good version. */
   readonly failsClosed: (kind: DivisibleKind, resource: EncodedResource) => boolean
-  /** Whether a route table holds the routes of several services. */
+  /** Whether a route configuration contains the routes of several services. */
   readonly isShared: (routes: string) => boolean
   /**
-   * Placeholders, for an Envoy that has no resource of that name: clusters whose endpoints are not known yet, with those endpoints,
-   * and the listener and route table of an upstream whose chain is invalid.
+   * Placeholder resources, sent only if Envoy has no resource with that name: clusters with pending endpoints, those
+   * endpoints, and the listener and route configuration of an upstream with an invalid chain.
    */
   readonly pending: ReadonlySet<string>
 }
 
-/** All that one proxy is told, by name. */
+/** All resources of one proxy, by type and name. */
 export type EncodedResources = { readonly [K in ResourceKind]: ReadonlyMap<string, EncodedResource> }
 
-/** What Envoy says: which resources it wants, and what became of an answer. */
+/** A request from Envoy: subscription changes, and the ACK or NACK of a response. */
 export interface DeltaRequest {
   readonly kind: ResourceKind
   readonly subscribe: readonly string[]
   readonly unsubscribe: readonly string[]
-  /** What it has from an earlier stream, with the versions. */
+  /** The resource versions that Envoy has from an earlier stream. */
   readonly initialVersions: Readonly<Record<string, string>>
   readonly responseNonce: string
-  /** Why it does not take the answer; undefined when it does. */
+  /** The error detail of a NACK; undefined for an ACK. */
   readonly refusal: string | undefined
 }
 
-/** What Envoy is told at a time. */
+/** One response to Envoy. */
 export interface DeltaResponse {
   readonly kind: ResourceKind
   readonly nonce: string
@@ -56,7 +56,7 @@ export interface DeltaResponse {
   readonly removed: readonly string[]
 }
 
-/** What Envoy did not take, or what could not be said in its terms. */
+/** A NACK from Envoy, or a resource that could not be generated or encoded. */
 export interface Refusal {
   readonly kind: ResourceKind
   readonly names: readonly string[]

@@ -1,9 +1,10 @@
 /**
- * Chooses what is sent in place of a resource that Envoy rejects. Pure. In this order:
+ * Chooses the fallback for a resource that Envoy rejects (NACK). Pure. In order of preference:
  *
- * 1. its substitute, which has no access logs and optional extensions;
- * 2. for a listener or route table, a version with only the parts at fault closed (isolation.ts);
- * 3. nothing: Envoy keeps its last good version. A listener that fails closed is removed, and a route table with intentions is closed.
+ * 1. its substitute, which has no access logs or optional extensions;
+ * 2. for a listener or route configuration, a version with only the invalid parts closed (isolation.ts);
+ * 3. nothing, so that Envoy keeps its last good version. A listener that fails closed is removed, and a route
+ *    configuration that enforces intentions is closed.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
 import { closedRoutes, divided, isDivisible } from './divided.ts'
@@ -13,10 +14,10 @@ import type { Subscription } from './subscription.ts'
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 
-/** How long a search for faults may leave outdated intentions in force. */
+/** How long a search for invalid parts may leave stale intentions in effect. */
 export const SEARCH_MS = 400
 
-/** What a proxy should have. */
+/** The desired state of a proxy. */
 interface Desired {
   readonly resources: EncodedResources
   readonly substitutes: EncodedResources | undefined
@@ -31,15 +32,15 @@ interface Isolated {
   /** The last version that was offered. */
   version?: string | undefined
   searchingSinceMs?: number | undefined
-  /** The faults that takeFaults() has returned. */
+  /** The faults that takeFaults() has already returned. */
   reported: ReadonlySet<string>
-  /** Whether a probe has found a fault since. */
+  /** Whether a probe has found a fault since the last takeFaults(). */
   hasNews: boolean
 }
 
 const keyOf = (kind: ResourceKind, name: string) => `${kind} ${name}`
 
-/** Whether a listener has several filter chains, by the listener. */
+/** Memoizes whether a listener has several filter chains. */
 const sharedListeners = new WeakMap<EncodedResource, boolean>()
 
 export class Fallbacks {
@@ -76,7 +77,7 @@ export class Fallbacks {
     return this.isolates && [...this.#isolated.values()].some(({ isolation }) => isolation.isSearching)
   }
 
-  /** The resource of a name, or what replaces it; undefined where there is nothing to send, or not yet. */
+  /** Returns the desired resource or its fallback; undefined if there is nothing to send yet. */
   offered(kind: ResourceKind, subscription: Subscription, name: string): EncodedResource | undefined {
     const wanted = this.#desired?.resources[kind].get(name)
     if (!wanted || (!this.isolates && !subscription.rejections.has(name))) return wanted
@@ -93,12 +94,13 @@ export class Fallbacks {
     if (candidate && !subscription.isRejected(candidate)) return candidate
     if (candidate) isolation.search()
     if (kind !== 'routes' || !wanted.enforces || isolation.isSearching) return undefined
-    // Envoy ignores the removal of a route table, and the intentions in its last version override those of the listener.
+    // Envoy ignores the removal of a route configuration, and the intentions in its last version override the
+    // listener's.
     const closed = this.#desired?.codec?.encodeOne(kind, closedRoutes(name))
     return closed && !subscription.isRejected(closed) ? closed : undefined
   }
 
-  /** Replaces a version with outdated intentions when the search is overdue. */
+  /** Returns an interim version that replaces stale intentions when the search takes too long. */
   #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
     const { isolation, searchingSinceMs = Infinity } = isolated
     if (this.#nowMs < searchingSinceMs + SEARCH_MS) return undefined
@@ -108,7 +110,10 @@ export class Fallbacks {
     return subscription.isRejected(interim) ? undefined : interim
   }
 
-  /** Whether a listener is to be removed, because Envoy accepts no version and the last one would let denied callers in. */
+  /**
+   * Whether a listener must be removed, because Envoy accepts no new version and the last one would admit denied
+   * callers.
+   */
   isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
     const wanted = this.#desired?.resources[kind].get(name)
     if (kind !== 'listeners' || !wanted || !this.#desired?.treatment.failsClosed(kind, wanted)) return false
@@ -130,7 +135,7 @@ export class Fallbacks {
     const known = this.#isolated.get(keyOf(kind, name))
     known?.isolation.update(versions)
     if (known) return known
-    // The routes of one upstream stay together, unless Envoy would have none.
+    // One upstream's routes are not split, unless Envoy would otherwise have none.
     const isWhole =
       kind === 'routes' ? !failsClosed && accepted.has(name) && !treatment.isShared(name) : !isShared(wanted, codec)
     if (isWhole) return undefined
@@ -140,7 +145,7 @@ export class Fallbacks {
     return isolated
   }
 
-  /** Forgets the faults of resources that Envoy has accepted whole. */
+  /** Clears the faults of resources that Envoy has accepted in full. */
   acked({ kind, resources }: DeltaResponse, subscription: Subscription): void {
     if (!this.isolates && subscription.rejections.size === 0) return
     for (const { name, version } of resources) {
@@ -159,7 +164,10 @@ export class Fallbacks {
     for (const { isolation } of this.#isolated.values()) isolation.retry()
   }
 
-  /** The next probe that may be sent. Searches come before retries, and those for intentions first. */
+  /**
+   * Returns the next probe that may be sent. Searches come before retries, and resources that enforce intentions come
+   * first.
+   */
   nextTrial(maySend: (probe: EncodedResource) => boolean): Trial | undefined {
     const rank = ({ kind, name, isolation }: Isolated) =>
       (isolation.isSearching ? 0 : 2) + (this.#desired?.resources[kind].get(name)?.enforces ? 0 : 1)
@@ -202,7 +210,7 @@ export class Fallbacks {
     return [...parts, ...whole]
   }
 
-  /** The clusters that last good versions still send traffic to, with their members and endpoints. */
+  /** Returns the clusters that last good versions still route to, including their members and endpoints. */
   clustersInUse(subscriptions: Subscriptions): ReadonlySet<string> {
     const names = new Set<string>()
     for (const kind of ['listeners', 'routes'] as const) {
@@ -211,7 +219,7 @@ export class Fallbacks {
       for (const [name, resource] of subscription.accepted) {
         const isPending = this.#desired?.treatment.pending.has(name)
         if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
-        // A version from an earlier stream may name any cluster of that stream.
+        // A version from an earlier stream may reference any cluster of that stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
       }
     }

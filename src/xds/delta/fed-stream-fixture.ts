@@ -1,5 +1,6 @@
 /**
- * For tests: one stream that serves the listeners and routes that a test gives it, without a server's validation before it.
+ * Test fixture: an xDS stream that serves the listeners and routes that a test supplies, bypassing the server's
+ * validation.
  */
 import type { GrpcCall } from '#net'
 import type { Listener, RouteConfiguration } from '../resources/kinds.ts'
@@ -14,7 +15,7 @@ export { addressOf } from '../resources/values.ts'
 
 const OUTBOUND = { ...FAILING_CLOSED, failsClosed: () => false }
 
-/** Treats its listeners as outbound ones. */
+/** Treats all listeners as outbound, so that they do not fail closed. */
 export class FedStream {
   readonly stream = new DeltaStream()
   readonly #encoder: ResourceEncoder

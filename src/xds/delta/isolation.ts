@@ -1,9 +1,10 @@
 /**
- * Finds the parts of a listener or route table for which Envoy rejects it, and makes a version with only these closed. Pure.
+ * Finds the parts of a listener or route configuration that cause a NACK, and builds a version in which only those
+ * parts are closed. Pure.
  *
- * Envoy's reasons do not say which part is at fault, so the parts are bisected. The trials go into a probe listener that takes no
- * traffic: a trial under the real name would close healthy services for a moment. Each probe holds all parts that are known to be
- * valid, so that of two parts that conflict the one stays that Envoy had first.
+ * Envoy's error messages do not identify the invalid part, so the parts are bisected. Trials go into a probe listener
+ * that receives no traffic, because a trial under the real name would briefly close healthy services. Each probe
+ * includes all parts that are known to be valid, so if two parts conflict, the one that Envoy had first is kept.
  *
  * Source: docs/protocol/xds.md §8.
  */
@@ -14,48 +15,51 @@ import type { DivisibleKind, EncodedResource } from './exchange.ts'
 
 export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>
 
-/** One form of a part. */
+/** One variant of a part. */
 interface Form {
-  /** Equal for equal content in any version of the resource. */
+  /** A content hash that is stable across versions of the resource. */
   readonly id: string
   readonly value: object
-  /** What becomes of the part in this form, for reports. */
+  /** Describes the effect of using this variant, for reports. */
   readonly outcome: string
 }
 
-/** The versions of a resource that forms are taken from. */
+/** The versions of a resource that supply the variants. */
 export interface Versions {
   readonly wanted: EncodedResource
   /** Without access logs and optional extensions. */
   readonly plain: EncodedResource | undefined
-  /** The last one that Envoy has ACKed on this stream. */
+  /** The last version that Envoy ACKed on this stream. */
   readonly accepted: EncodedResource | undefined
-  /** Whether a rejected part may stay as it is in `accepted`. */
+  /** Whether a rejected part may keep its variant from `accepted`. */
   readonly keepsLastGood: boolean
 }
 
-/** A probe, and what is learned from Envoy's response. */
+/** A probe, and the callback that records Envoy's response. */
 export interface Trial {
   readonly probe: EncodedResource
-  /** @param reason - undefined for an ACK @returns whether a part was found to be at fault */
+  /**
+   * @param reason - undefined for an ACK
+   * @returns whether an invalid part was identified
+   */
   readonly settle: (reason: string | undefined) => boolean
 }
 
-/** A resource in parts, with the ID of each and a key that finds it in other versions. */
+/** A split resource, with each part's ID and a key that identifies the part in other versions. */
 interface Analysis extends Divided {
   readonly ids: readonly string[]
   readonly keys: readonly string[]
 }
 
-/** The replicas of a gateway get the same resources. */
+/** Memoized because the replicas of a gateway get the same resources. */
 const analyses = new WeakMap<EncodedResource, Analysis>()
 
-/** Envoy begins its reason with the name of the listener, which would only confuse here. */
+/** Envoy's error starts with the probe listener's name, which would be confusing in a report. */
 const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${PROBE}: `)
 
 const hashOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
 
-/** Makes equal texts distinct. */
+/** Makes duplicate strings unique by numbering them. */
 function numbered(texts: readonly string[]): string[] {
   const seen = new Map<string, number>()
   return texts.map((text) => {
@@ -65,28 +69,31 @@ function numbered(texts: readonly string[]): string[] {
   })
 }
 
-/** The isolation of one resource on one stream. */
+/** The fault isolation state of one resource on one stream. */
 export class Isolation {
   readonly #kind: DivisibleKind
   readonly #codec: ResourceCodec
   #versions: Versions
   #analysis: Analysis
-  /** By part: its forms, the best first. A part without one that Envoy accepts is left out. */
+  /** The variants of each part, best first. A part is omitted if Envoy accepts none of them. */
   #forms: readonly (readonly Form[])[] = []
   #valid = new Set<string>()
-  /** With Envoy's reasons. */
+  /** Envoy's error message by variant ID. */
   #rejected = new Map<string, string>()
-  /** Rejected forms that are to be tried again. */
+  /** Rejected variants that are due for a retry. */
   #due = new Set<string>()
-  /** How many suspects the next probe holds; 0 checks the parts that count as valid, since a file may be gone. Undefined: no search. */
+  /**
+   * The number of suspects in the next probe; undefined if no search is running. 0 rechecks the parts that are
+   * considered valid, since a file may have been deleted.
+   */
   #span: number | undefined
   /** How many faults this search has found. */
   #found = 0
-  /** Whether the span doubles with each ACK. Where faults are many, bisecting all suspects for each would take long. */
+  /** Whether the span doubles after each ACK. With many faults, bisecting all suspects for each fault would be slow. */
   #widens = false
   #interim: { readonly wanted: EncodedResource; readonly resource: EncodedResource } | undefined
   #candidate: { readonly resource: EncodedResource | undefined } | undefined
-  /** The version that the last search ended with. If Envoy rejects that, no part is at fault: a port may be taken. */
+  /** The version that the last search produced. If Envoy rejects it, no part is at fault: the port may be in use. */
   #verified: string | undefined
 
   constructor(kind: DivisibleKind, codec: ResourceCodec, versions: Versions) {
@@ -97,7 +104,7 @@ export class Isolation {
     this.#listForms(true)
   }
 
-  /** Verdicts on parts that have not changed stay. */
+  /** Keeps the results for parts that have not changed. */
   update(versions: Versions): void {
     const before = this.#versions
     const { wanted, plain, accepted, keepsLastGood } = versions
@@ -112,12 +119,12 @@ export class Isolation {
     return this.#span !== undefined
   }
 
-  /** Whether the wanted version has a part that Envoy is known to reject. */
+  /** Whether the desired version has a part that Envoy is known to reject. */
   get hasFaults(): boolean {
     return this.#analysis.ids.some((id) => this.#rejected.has(id))
   }
 
-  /** Each part at fault: what became of it, and Envoy's reason. */
+  /** Describes each invalid part: its fallback and Envoy's error. */
   get faults(): readonly string[] {
     const chosen = this.#chosen()
     return this.#analysis.parts.flatMap(({ label }, index) => {
@@ -126,7 +133,10 @@ export class Isolation {
     })
   }
 
-  /** The resource with the best form of each part that is not known to be rejected; undefined where nothing is left of it. */
+  /**
+   * The resource with the best variant of each part that is not known to be rejected; undefined if nothing usable
+   * remains.
+   */
   get candidate(): EncodedResource | undefined {
     if (!this.hasFaults) return this.#versions.wanted
     if (!this.#candidate) {
@@ -138,8 +148,8 @@ export class Isolation {
   }
 
   /**
-   * For a search that takes long: the resource with those parts closed that have changed and are not known to be valid. One for each
-   * wanted version. There is none while Envoy's version is from an earlier stream: every part would count as changed.
+   * Used during a slow search: the resource with all changed, unverified parts closed. Computed once per desired
+   * version. Undefined while Envoy's version is from an earlier stream, because every part would count as changed.
    */
   get interim(): EncodedResource | undefined {
     const { wanted, accepted } = this.#versions
@@ -157,18 +167,18 @@ export class Isolation {
     return this.#interim.resource
   }
 
-  /** Envoy rejects the candidate: begins a search, unless there is nothing more to find. */
+  /** Starts a search after Envoy has rejected the candidate, unless there is nothing left to find. */
   search(): void {
     if (this.#span === undefined && this.candidate?.version !== this.#verified) this.#span = 0
   }
 
-  /** Has all parts at fault tried again. */
+  /** Schedules all invalid parts for a retry. */
   retry(): void {
     this.#due = new Set(this.#rejected.keys())
     this.#verified = undefined
   }
 
-  /** The next probe; undefined where there is nothing to find out. */
+  /** Returns the next probe; undefined if there is nothing to test. */
   nextTrial(): Trial | undefined {
     const chosen = this.#chosen()
     if (this.#span === undefined) return this.#retrial(chosen)
@@ -187,7 +197,7 @@ export class Isolation {
       this.#verified = this.candidate?.version
       return undefined
     }
-    // Parts follow those that contain them, so none is tried without its parent.
+    // Parts are listed after their parents, so no part is tried without its parent.
     const tried = suspects.slice(0, this.#span || suspects.length)
     return this.#trial(chosen, tried, (reason) => {
       this.#widens = tried.length === 1 && ++this.#found > 1
@@ -216,7 +226,7 @@ export class Isolation {
     return undefined
   }
 
-  /** @param tried - the parts that the probe holds besides the valid ones */
+  /** @param tried - the parts that the probe includes in addition to the valid ones */
   #trial(
     chosen: readonly (Form | undefined)[],
     tried: readonly number[],
@@ -228,7 +238,7 @@ export class Isolation {
     )
     const probe = this.#codec.encodeOne('listeners', probeOf(this.#kind, this.#analysis.assemble(choice)))
     const settle = (reason: string | undefined): boolean => {
-      // After the ACK of one half the span stays, since the part at fault is in the other.
+      // After one half is ACKed the span stays the same, because the invalid part is in the other half.
       if (this.#span === 0 || (this.#span !== undefined && reason !== undefined)) this.#span = Infinity
       if (reason !== undefined) return onRejected(reason)
       if (this.#widens && this.#span) this.#span *= 2
@@ -251,19 +261,19 @@ export class Isolation {
     return form !== undefined && !this.#valid.has(form.id) && this.#isContained(chosen, index)
   }
 
-  /** Whether all that contains a part is open, so that the part is in the resource at all. */
+  /** Whether all ancestors of a part are open, so that the part appears in the resource. */
   #isContained(chosen: readonly (Form | undefined)[], index: number): boolean {
     const { parts } = this.#analysis
     const parent = parts[index]?.parent
     return parent === undefined || (isOpen(parts[parent]!, chosen[parent]?.value) && this.#isContained(chosen, parent))
   }
 
-  /** @param isNewlyAccepted - whether the parts of the accepted version are to count as valid */
+  /** @param isNewlyAccepted - whether to mark the parts of the accepted version as valid */
   #listForms(isNewlyAccepted: boolean): void {
     const { plain, accepted, keepsLastGood } = this.#versions
     const { parts, ids, keys } = this.#analysis
     const others = [
-      this.#formsByKey(plain, 'has no access logs and optional extensions'),
+      this.#formsByKey(plain, 'is sent without access logs and optional extensions'),
       this.#formsByKey(keepsLastGood ? accepted : undefined, 'keeps its last good version'),
     ]
     this.#forms = parts.map(({ value, closed }, index) => {
@@ -285,7 +295,7 @@ export class Isolation {
   #formsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Form> {
     if (!resource) return new Map()
     const { parts, ids, keys } = this.#analysisOf(resource)
-    // A part that is closed in that version is no open form of this one.
+    // A part that is closed in that version is not an open variant of this part.
     const isClosed = ({ value, closed }: Part) => closed.some((each) => hashOf(each) === hashOf(value))
     return new Map(
       parts.flatMap((part, at) => (isClosed(part) ? [] : [[keys[at]!, { id: ids[at]!, value: part.value, outcome }]])),

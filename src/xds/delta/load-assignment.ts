@@ -1,9 +1,11 @@
 /**
- * The endpoints of a cluster → bytes. There may be thousands, of which one changes: each is written once, and the whole is put together.
+ * Encodes a cluster's endpoints (ClusterLoadAssignment) incrementally. Typically one of thousands of endpoints changes,
+ * so each is encoded once and the bytes are concatenated.
  *
- * Fields may stand in any order in a message, and a message may be written in parts.
+ * This works because protobuf allows fields in any order, and merges concatenated messages.
  *
- * Source: Envoy's endpoint.proto (ClusterLoadAssignment.endpoints) and endpoint_components.proto (LocalityLbEndpoints.lb_endpoints).
+ * Source: Envoy's endpoint.proto (ClusterLoadAssignment.endpoints) and endpoint_components.proto
+ * (LocalityLbEndpoints.lb_endpoints).
  */
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { MadeInStretches } from '#base'
@@ -16,14 +18,14 @@ type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>
 /** Both fields have this number. */
 const ENDPOINTS = 2
 
-/** What stands before a field's bytes. */
+/** Returns the field's tag and length prefix. */
 const head = (bytes: number): Uint8Array =>
   new BinaryWriter().tag(ENDPOINTS, WireType.LengthDelimited).uint32(bytes).finish()
 
-/** Writes the endpoints of clusters. */
+/** Encodes ClusterLoadAssignment messages. */
 export class LoadAssignmentWriter {
   readonly #messages: MessageWriter
-  /** As they stand among others. */
+  /** Memoized bytes of each endpoint, including its tag and length. */
   readonly #endpoints = new WeakMap<object, Uint8Array>()
   readonly #stretches = new MadeInStretches((endpoints: readonly LbEndpoint[]) => [
     Buffer.concat(endpoints.map((each) => this.#endpoint(each))),
@@ -33,7 +35,11 @@ export class LoadAssignmentWriter {
     this.#messages = messages
   }
 
-  /** The message in parts, which are to be joined. @throws XDS_MESSAGE_INVALID */
+  /**
+   * Returns the message as chunks to concatenate.
+   *
+   * @throws XDS_MESSAGE_INVALID
+   */
   parts({ endpoints = [], ...assignment }: LoadAssignment): readonly Uint8Array[] {
     const localities = endpoints.flatMap(({ lb_endpoints = [], ...locality }) => {
       const parts = [

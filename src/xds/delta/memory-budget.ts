@@ -1,8 +1,9 @@
 /**
- * Limits the memory that clients can make their xDS streams take: the request that is being received, and the names and versions
- * that the proxy's own configuration does not account for.
+ * Limits the memory that clients can make their xDS streams use: the request that is being received, and any resource
+ * names and versions beyond what the proxy's own configuration needs.
  *
- * At the limit, the client that holds the most loses its largest stream, so no client can keep the others out.
+ * At the limit, the largest stream of the client that uses the most memory is evicted, so that no client can lock the
+ * others out.
  */
 import { GRPC_STATUS, GrpcError } from '#net'
 
@@ -11,13 +12,16 @@ const MB = 1024 * 1024
 export interface BudgetLimits {
   readonly totalBytes: number
   readonly streamBytes: number
-  /** What a stream costs at least, which limits their number. */
+  /** The minimum cost of a stream, which limits the number of streams. */
   readonly floorBytes: number
 }
 
-/** Clients without a token that may write something, until their proxy's configuration is granted: at most 256 streams. */
+/**
+ * Limits for clients without a token that has any write permission, until they are granted a proxy config: at most 256
+ * streams.
+ */
 export const ANONYMOUS_LIMITS: BudgetLimits = { totalBytes: 16 * MB, streamBytes: 4 * MB, floorBytes: 64 * 1024 }
-/** All others. A stream has room for the initial versions of a large Envoy in each resource type. */
+/** Limits for all other clients. A stream has room for a large Envoy's initial versions of every resource type. */
 export const AUTHENTICATED_LIMITS: BudgetLimits = { totalBytes: 128 * MB, streamBytes: 32 * MB, floorBytes: 0 }
 
 interface Client {
@@ -25,20 +29,24 @@ interface Client {
   readonly accounts: Set<Account>
 }
 
-/** The share of one stream. */
+/** One stream's share of a budget. */
 export interface Account {
   readonly bytes: number
-  /** Sets what the stream holds now. @throws GrpcError where it has to go */
+  /**
+   * Sets the stream's current usage.
+   *
+   * @throws GrpcError if the stream must be closed
+   */
   hold(bytes: number): void
   close(): void
 }
 
 const exhausted = () =>
-  new GrpcError(GRPC_STATUS.resourceExhausted, 'the xDS requests of this client take too much memory')
+  new GrpcError(GRPC_STATUS.resourceExhausted, 'the xDS requests of this client use too much memory')
 
 export class MemoryBudget {
   readonly #limits: BudgetLimits
-  /** Those that hold anything. */
+  /** Only clients with non-zero usage. */
   readonly #clients = new Map<string, Client>()
   readonly #evictions = new WeakMap<Account, (error: GrpcError) => void>()
   #bytes = 0
@@ -47,7 +55,7 @@ export class MemoryBudget {
     this.#limits = limits
   }
 
-  /** @param evict - ends the stream when it has to make room for another */
+  /** @param evict - closes the stream when it must make room for another */
   open(client: string, evict: (error: GrpcError) => void): Account {
     let isClosed = false
     const set = (bytes: number) => {
@@ -81,7 +89,7 @@ export class MemoryBudget {
     else this.#clients.delete(name)
   }
 
-  /** Of equals the newest goes, so that the others can finish. */
+  /** On a tie the newest stream is evicted, so that the others can finish. */
   #makeRoom(grown: Account): void {
     while (this.#bytes > this.#limits.totalBytes) {
       const victim = largest(largest(this.#clients.values()).accounts)
@@ -95,18 +103,20 @@ export class MemoryBudget {
 const largest = <T extends { readonly bytes: number }>(all: Iterable<T>): T =>
   [...all].reduce((found, each) => (each.bytes >= found.bytes ? each : found))
 
-/** The budgets of a server. */
+/** A server's memory budgets. */
 export class StreamBudgets {
   readonly anonymous = new MemoryBudget(ANONYMOUS_LIMITS)
   readonly authenticated = new MemoryBudget(AUTHENTICATED_LIMITS)
 }
 
-/** What one resource of a proxy's configuration accounts for: its name as a subscription, and with an initial version. */
+/**
+ * The allowance per resource in a proxy's configuration: its name in a subscription, and again with an initial version.
+ */
 const BYTES_PER_RESOURCE = 1_024
 /** The size of an ordinary request, most of which is Envoy's list of its extensions. */
 const ORDINARY_REQUEST_BYTES = 128 * 1024
 
-/** The memory of one stream. */
+/** Memory accounting for one stream. */
 export class StreamMemory {
   readonly #budgets: StreamBudgets
   readonly #client: string
@@ -118,7 +128,7 @@ export class StreamMemory {
   /** Undefined until the stream has been granted a configuration. */
   #allowedBytes: number | undefined
 
-  /** @throws GrpcError where there is no room for the stream */
+  /** @throws GrpcError if there is no room for the stream */
   constructor(budgets: StreamBudgets, client: string, isAnonymous: boolean, evict: (error: GrpcError) => void) {
     this.#budgets = budgets
     this.#client = client
@@ -128,20 +138,29 @@ export class StreamMemory {
     this.#account.hold(0)
   }
 
-  /** A request of this size is arriving. @throws GrpcError */
+  /**
+   * Accounts for an incoming request of this size.
+   *
+   * @throws GrpcError
+   */
   receives(bytes: number): void {
     this.#incomingBytes = this.#isAnonymous || bytes > ORDINARY_REQUEST_BYTES ? bytes : 0
     this.#hold()
   }
 
-  /** A request has been processed. @param bytes - all that the stream keeps of the client's input @throws GrpcError */
+  /**
+   * Accounts for a processed request.
+   *
+   * @param bytes - the total client input that the stream retains
+   * @throws GrpcError
+   */
   keeps(bytes: number): void {
     this.#incomingBytes = 0
     this.#keptBytes = bytes
     this.#hold()
   }
 
-  /** The stream is granted a configuration of so many resources. */
+  /** Raises the allowance after the stream is granted a configuration with this many resources. */
   granted(resources: number): void {
     // It never shrinks: Envoy unsubscribes only after it has been sent the removals.
     this.#allowedBytes = Math.max(this.#allowedBytes ?? 0, resources * BYTES_PER_RESOURCE)

@@ -1,6 +1,6 @@
 /**
- * The other resources that a resource depends on, which decide when it may be sent. They are found by field name, so that the
- * resources of extensions and escape hatches are covered too.
+ * Finds the resources that an xDS resource references, which determine when it may be sent. References are found by
+ * field name, so that resources from extensions and escape-hatch overrides are covered too.
  */
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
 import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
@@ -25,7 +25,7 @@ function found(root: unknown): References {
   const children = new Set<string>()
   const clusters = new Set<string>()
   let enforces = false
-  /** @param key - the field that holds the value, or the list that it is in */
+  /** @param key - the name of the field that holds the value or its list */
   const visit = (value: unknown, key: string, outerKey: string): void => {
     if (typeof value === 'string') {
       if (key === 'route_config_name') children.add(value)

@@ -6,16 +6,16 @@ import type { DeltaRequest, DeltaResponse, EncodedResource } from './exchange.ts
 import type { Trial } from './isolation.ts'
 
 const WILDCARD = '*'
-/** The version of a resource that Envoy may have in any version, or not at all. */
+/** Marks a resource that Envoy may have in any version, or not at all. */
 const UNCERTAIN = ''
-/** The memory that an entry of a set or map takes besides its text. */
+/** Memory overhead of a set or map entry, excluding its strings. */
 const ENTRY_BYTES = 64
 
 /** A version of a resource that Envoy has NACKed. */
 export interface Rejection {
   readonly version: string
   readonly reason: string
-  /** Whether it is to be sent again. It is reported until Envoy ACKs it. */
+  /** Whether a retry is due. The rejection is reported until Envoy ACKs the version. */
   isDue: boolean
 }
 
@@ -23,7 +23,7 @@ export interface Rejection {
 export interface InFlight {
   readonly response: DeltaResponse
   readonly sentMs: number
-  /** Those of its resources that Envoy cannot use in any version before it ACKs. */
+  /** The resources in it that Envoy cannot use in any version until it ACKs. */
   readonly fresh: ReadonlySet<string>
   readonly trial?: Trial
 }
@@ -35,16 +35,22 @@ export class Subscription {
   readonly known = new Map<string, string>()
   /** Subscribed names for which Envoy waits for a response. */
   readonly awaited = new Set<string>()
-  /** Listeners and route tables that Envoy has ACKed. The content of those from an earlier stream is not known until recognize(). */
+  /**
+   * Listeners and route configurations that Envoy has ACKed. The content of one from an earlier stream is unknown until
+   * recognize().
+   */
   readonly accepted = new Map<string, EncodedResource | undefined>()
-  /** The last version of resources that are gone or not known now, while Envoy may still use them. */
+  /** The last version of resources that are now removed or pending, but that Envoy may still be using. */
   readonly leaving = new Map<string, EncodedResource>()
   readonly rejections = new Map<string, readonly Rejection[]>()
-  /** Names from a NACKed response. Each group gets a response of its own, until the one at fault is alone. */
+  /**
+   * Names from a NACKed response, for bisection. Each group is sent in its own response until the invalid resource is
+   * isolated.
+   */
   readonly #suspects: ReadonlySet<string>[] = []
-  /** The oldest first. */
+  /** Oldest first. */
   readonly inFlight: InFlight[] = []
-  /** Whether Envoy has had a response, so that it knows even that there is nothing. */
+  /** Whether Envoy has received a response, even an empty one. */
   isAnswered = false
   #nameBytes = 0
   /** The initial versions that are still in `known`, with their sizes. */
@@ -62,7 +68,7 @@ export class Subscription {
     }
   }
 
-  /** The memory of the names and versions that came from the client. */
+  /** Memory used by the resource names and versions that the client sent. */
   get clientBytes(): number {
     return this.#nameBytes
   }
@@ -76,12 +82,15 @@ export class Subscription {
     return (this.known.get(name) ?? UNCERTAIN) !== UNCERTAIN
   }
 
-  /** The resources that Envoy still has as it reported them from an earlier stream. */
+  /** The resources that Envoy still has in the version that it reported from an earlier stream. */
   get initialNames(): Iterable<string> {
     return this.#initial?.keys() ?? []
   }
 
-  /** Envoy has this version. If it is from an earlier stream, its content is known now, since a version is a hash. */
+  /**
+   * Records that Envoy has this version. If it is from an earlier stream, its content is now known, because versions
+   * are content hashes.
+   */
   recognize(resource: EncodedResource): void {
     if (this.#initial?.has(resource.name)) this.accepted.set(resource.name, resource)
   }
@@ -90,7 +99,7 @@ export class Subscription {
     return this.rejections.get(name)?.some((each) => each.version === version && !each.isDue) ?? false
   }
 
-  /** @param isFirst - whether the request also has the initial versions */
+  /** @param isFirst - whether this is the first request, which also carries the initial versions */
   subscribe({ subscribe, unsubscribe }: DeltaRequest, isFirst: boolean): void {
     for (const name of subscribe) {
       if (name === WILDCARD) {
@@ -110,7 +119,7 @@ export class Subscription {
     }
   }
 
-  /** Envoy waits for a resource, whatever it was sent before. */
+  /** Records that Envoy is waiting for a resource, regardless of what it was sent before. */
   expect(name: string): void {
     if (!this.names.has(name)) return
     this.#forgetVersion(name)
@@ -119,7 +128,8 @@ export class Subscription {
 
   send(response: DeltaResponse, sentMs: number, trial?: Trial): void {
     const { resources, removed } = response
-    // A cluster of EDS that replaces another one is warm within a round trip; one of DNS may never be, and the old one serves.
+    // A replaced EDS cluster warms within a round trip. A replaced DNS cluster may never warm, and its old version
+    // keeps serving.
     const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
     for (const { name, version } of resources) {
       this.#forgetVersion(name)
@@ -131,7 +141,7 @@ export class Subscription {
     this.inFlight.push({ response, sentMs, fresh: new Set(fresh.map(({ name }) => name)), ...(trial ? { trial } : {}) })
   }
 
-  /** Takes a response out of those in flight. */
+  /** Removes a response from the in-flight list and returns it. */
   settled(nonce: string): InFlight | undefined {
     const index = this.inFlight.findIndex(({ response }) => response.nonce === nonce)
     return index < 0 ? undefined : this.inFlight.splice(index, 1)[0]
@@ -146,7 +156,7 @@ export class Subscription {
     for (const name of removed) this.accepted.delete(name)
   }
 
-  /** @returns the resource at fault, if it was alone in the response and its rejection is news */
+  /** @returns the rejected resource, if it was alone in the response and was not already known to be rejected */
   nacked({ resources, removed }: DeltaResponse, reason: string): EncodedResource | undefined {
     // Envoy may have applied any part of the response.
     for (const name of removed) {
@@ -174,7 +184,10 @@ export class Subscription {
     else this.rejections.delete(name)
   }
 
-  /** Those of the unsent resources that go into the next response. Intentions come before the search for a fault elsewhere. */
+  /**
+   * Selects the unsent resources for the next response. Intention updates take priority over bisecting a NACK of other
+   * resources.
+   */
   nextBatch(unsent: readonly EncodedResource[]): readonly EncodedResource[] {
     if (!this.isBisecting) return unsent
     const urgent = unsent.filter(({ name, enforces }) => enforces && !this.#suspects.some((group) => group.has(name)))

@@ -1,5 +1,6 @@
 /**
- * Decides from a ruleset which rejected resources fail closed, which are shared by several services, and which are placeholders.
+ * Derives the fallback policy from a proxy config: which rejected resources fail closed, which are shared by several
+ * services, and which are placeholders.
  */
 import { MadeOnce } from '#base'
 import { isPlaceholderChain, type ProxyRuleset, type RulesetCluster } from '#mesh'
@@ -9,7 +10,7 @@ import type { Treatment } from './exchange.ts'
 
 const NO_NAMES: ReadonlySet<string> = new Set()
 
-/** For resources of which nothing else is known. */
+/** The conservative default policy. */
 export const FAILING_CLOSED: Treatment = {
   failsClosed: (kind, { enforces }) => kind === 'listeners' || enforces,
   isShared: () => true,
@@ -18,7 +19,7 @@ export const FAILING_CLOSED: Treatment = {
 
 export function treatmentOf(ruleset: ProxyRuleset): Treatment {
   const required = 'Extensions' in ruleset ? ruleset.Extensions.filter(({ Required }) => Required) : []
-  // The last good version of a listener may lack the required extension that is to protect it.
+  // A listener's last good version may lack a required extension that is meant to protect it.
   const closesAll = required.some((each) => ruleset.Kind !== 'connect-proxy' || directionOf(each, '') === 'outbound')
   const pending = 'Clusters' in ruleset ? pendingOf(ruleset.Clusters) : NO_NAMES
   const invalid = closesAll ? [] : invalidOf(ruleset)
@@ -30,7 +31,7 @@ export function treatmentOf(ruleset: ProxyRuleset): Treatment {
   }
 }
 
-/** The listeners and route tables of a sidecar's upstreams whose chains are invalid. */
+/** Returns the listeners and route configurations of a sidecar's upstreams with invalid chains. */
 const invalidOf = (ruleset: ProxyRuleset): readonly string[] =>
   ruleset.Kind === 'connect-proxy'
     ? ruleset.Upstreams.flatMap((each) =>
@@ -40,7 +41,10 @@ const invalidOf = (ruleset: ProxyRuleset): readonly string[] =>
 
 const pendingNames = new MadeOnce<ReadonlySet<string>>()
 
-/** The same object while nothing is pending, which saves the stream a pass over all clusters at each change of endpoints. */
+/**
+ * Returns the same object while nothing is pending, which saves the stream a pass over all clusters on every endpoint
+ * change.
+ */
 const pendingOf = (clusters: readonly RulesetCluster[]): ReadonlySet<string> =>
   pendingNames.get([clusters], () => {
     const names = clusters.flatMap(({ Targets }) => Targets.flatMap(({ Name, Pending }) => (Pending ? [Name] : [])))

@@ -1,6 +1,6 @@
 /**
- * The envelopes of delta discovery ⇄ values. Envoy says again with each request who it is, in some 50 KB, of which little is
- * read; and a resource that many proxies get is written once.
+ * Hand-written protobuf codec for the delta xDS envelopes. Envoy repeats its node description (about 50 KB) in every
+ * request, and little of it is needed. A resource that many proxies receive is encoded only once.
  *
  * Source: Envoy's discovery.proto (DeltaDiscoveryRequest, DeltaDiscoveryResponse) and base.proto (Node).
  */
@@ -9,18 +9,18 @@ import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
 import type { DeltaRequest, DeltaResponse } from './exchange.ts'
 
-/** Who a proxy says that it is. */
+/** The identity that a proxy reports. */
 export interface EnvoyNode {
   readonly id: string
-  /** The catalog node in its metadata; empty where it names none. */
+  /** The catalog node from its metadata; empty if absent. */
   readonly nodeName: string
-  /** Such as `1.40.0`; empty where it does not say so. */
+  /** Such as `1.40.0`; empty if not reported. */
   readonly version: string
-  /** The name of its TLS library, such as `BoringSSL`; empty where it does not say so. */
+  /** Its TLS library, such as `BoringSSL`; empty if not reported. */
   readonly tls: string
 }
 
-/** A request with the bytes of the node, which are the same in each. */
+/** A decoded request. The node stays undecoded, since it is the same in every request. */
 export interface ReadRequest extends Omit<DeltaRequest, 'kind'> {
   /** Undefined for a type that is not served. */
   readonly kind: ResourceKind | undefined
@@ -32,15 +32,18 @@ const KIND_OF_URL = new Map(
   (Object.keys(RESOURCE_KINDS) as ResourceKind[]).map((kind) => [typeUrlOf(RESOURCE_KINDS[kind].message), kind]),
 )
 
-/** Names in one request. A real one of the largest size has some 40,000; empty ones would be millions. */
+/**
+ * Maximum number of resource names in one request. A real request of the maximum size has about 40,000; one with empty
+ * names could have millions.
+ */
 export const MAX_NAMES_PER_REQUEST = 100_000
-/** The ID of a proxy, and each text of its metadata that is read. */
+/** Maximum size of the proxy ID and of each metadata string that is read. */
 export const MAX_NODE_TEXT_BYTES = 2_048
-/** Envoy appends the whole resource to some reasons. */
+/** Maximum size of a NACK message. Envoy appends the whole resource to some of them. */
 export const MAX_REASON_BYTES = 2_048
 const MAX_TYPE_URL_BYTES = 256
 
-/** Cut before decoding: a slice of a string would keep all of it in memory. */
+/** Truncates before decoding, because a string slice would keep the whole string in memory. */
 const truncated = (bytes: Uint8Array, maxBytes: number): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8', 0, maxBytes)
 
@@ -52,7 +55,7 @@ function nodeText(reader: BinaryReader, what: string): string {
 
 type Fields = Readonly<Record<number, (reader: BinaryReader) => void>>
 
-/** Reads the fields that are named, and skips all others. */
+/** Reads the listed fields and skips all others. */
 function readFields(bytes: Uint8Array, fields: Fields): void {
   const reader = new BinaryReader(bytes)
   while (reader.pos < reader.len) {
@@ -63,7 +66,11 @@ function readFields(bytes: Uint8Array, fields: Fields): void {
   }
 }
 
-/** @throws Error for bytes that are no such request */
+/**
+ * Decodes a DeltaDiscoveryRequest.
+ *
+ * @throws Error if the bytes are malformed
+ */
 export function readRequest(bytes: Uint8Array): ReadRequest {
   let node: Uint8Array | undefined
   let typeUrl = ''
@@ -74,7 +81,8 @@ export function readRequest(bytes: Uint8Array): ReadRequest {
   const initialVersions: Record<string, string> = {}
   let names = 0
   const counted = (reader: BinaryReader) => {
-    if (++names > MAX_NAMES_PER_REQUEST) throw new Error(`it names more than ${MAX_NAMES_PER_REQUEST} resources`)
+    if (++names > MAX_NAMES_PER_REQUEST)
+      throw new Error(`the request names more than ${MAX_NAMES_PER_REQUEST} resources`)
     return reader
   }
   readFields(bytes, {
@@ -108,7 +116,11 @@ export function readRequest(bytes: Uint8Array): ReadRequest {
   }
 }
 
-/** @throws Error for bytes that are no node */
+/**
+ * Decodes a Node.
+ *
+ * @throws Error if the bytes are malformed
+ */
 export function readNode(bytes: Uint8Array): EnvoyNode {
   let id = ''
   let nodeName = ''
@@ -134,7 +146,10 @@ export function readNode(bytes: Uint8Array): EnvoyNode {
   return { id, nodeName, version: hasVersion ? numbers.join('.') : '', tls }
 }
 
-/** One text field of a google.protobuf.Struct; empty where it has none. The rest is skipped, however large and deep. */
+/**
+ * Reads one string field of a google.protobuf.Struct; empty if absent. Everything else is skipped, however large or
+ * deeply nested.
+ */
 function structText(struct: Uint8Array, key: string): string {
   let text = ''
   readFields(struct, {
@@ -155,16 +170,19 @@ function fieldOf(message: Uint8Array, number: number): Uint8Array {
   return found
 }
 
-/** The message inside of what resourceBytes() wrote: the response's resource, its `Any`, and the value of that. */
+/**
+ * Extracts the message from the output of resourceBytes(): the response's resource, then its `Any`, then that `Any`'s
+ * value.
+ */
 export const messageBytes = (resource: Uint8Array): Uint8Array => fieldOf(fieldOf(fieldOf(resource, 2), 2), 2)
 
-/** It is used again, since a new one takes longer than what it writes. */
+/** Reused, because creating a writer takes longer than the write itself. */
 const writer = new BinaryWriter()
 
-/** The length of all parts together. */
+/** Returns the total length of the chunks. */
 export const lengthOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0)
 
-/** In memory of its own: what stays for long would keep all that was written beside it. */
+/** Uses an unpooled buffer: a long-lived slice of the pool would keep its whole slab in memory. */
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   const all = Buffer.allocUnsafeSlow(lengthOf(parts))
   let at = 0
@@ -176,9 +194,9 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 /**
- * Writes one resource as it stands in an answer, with its version and name.
+ * Encodes one resource as it appears in a response, with its name and version.
  *
- * @param message - in parts. They come last, and are copied once: there may be much of them
+ * @param message - the encoded message in chunks. It can be large, so it is written last and copied only once
  */
 export function resourceBytes(
   kind: ResourceKind,
@@ -199,7 +217,7 @@ export function resourceBytes(
   return joined([head, resourceHead, anyHead, ...message])
 }
 
-/** Writes an answer around resources that are written. */
+/** Encodes a response around resources that are already encoded. */
 export function responseBytes({ kind, nonce, resources, removed }: DeltaResponse): Buffer {
   writer.tag(4, WireType.LengthDelimited).string(typeUrlOf(RESOURCE_KINDS[kind].message))
   writer.tag(5, WireType.LengthDelimited).string(nonce)

@@ -1,8 +1,8 @@
 /**
- * Applies the extensions that people configured for a sidecar or an API gateway, in their order.
+ * Applies the Envoy extensions that are configured for a sidecar or API gateway, in order.
  *
- * One that is required and has no effect closes what it is for, because it may be what protects that. Any other one that fails
- * leaves everything as it is.
+ * A required extension that cannot be applied fails closed: the listeners that it targets are removed, because it may
+ * be what protects them. An optional extension that fails changes nothing.
  */
 import { messageOf } from '#base'
 import {
@@ -27,7 +27,7 @@ import { propertyOverride } from './property-override.ts'
 import { localRateLimit } from './rate-limit.ts'
 import { takesModules, wasm } from './wasm.ts'
 
-/** @param publicListener - the name of the listener that the mesh calls */
+/** @param publicListener - the name of the inbound mTLS listener */
 export const extendedSidecar = (ruleset: SidecarRuleset, publicListener: string): ExtendedProxy => ({
   extensions: ruleset.Extensions,
   upstreams: allUpstreams(ruleset),
@@ -38,7 +38,7 @@ export const extendedSidecar = (ruleset: SidecarRuleset, publicListener: string)
   callsFunctions: true,
 })
 
-/** What comes from outside of the mesh is inbound here, as are the routes for it. */
+/** On a gateway, the listeners and routes for traffic from outside the mesh count as inbound. */
 export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: EntranceRuleset): ExtendedProxy => ({
   extensions: Extensions,
   upstreams: Upstreams,
@@ -49,14 +49,14 @@ export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: 
   callsFunctions: false,
 })
 
-/** The resources of a proxy with its extensions. */
+/** Returns a proxy's resources with its extensions applied. */
 export function withExtensions(
   proxy: ExtendedProxy,
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
   const places = new Places(proxy)
-  // What is said of a service for those who call it, is applied by them: once, whatever ways there are to it.
+  // Callers apply an upstream's Lambda extension: once per service, even if several upstreams point to it.
   const called = new Map(proxy.upstreams.map((upstream) => [upstream.Name, upstream]))
   const ofUpstreams = [...called.values()].flatMap(({ Name, Chain }) =>
     (Chain.EnvoyExtensions ?? [])
@@ -68,7 +68,7 @@ export function withExtensions(
       context.onProblem({
         kind: 'clusters',
         names: [],
-        reason: `not carried out: extension "${said.Name}" of "${upstream}"`,
+        reason: `not supported: extension "${said.Name}" of "${upstream}"`,
       })
     }
   }
@@ -77,12 +77,12 @@ export function withExtensions(
   return all.reduce((told, { said, upstream }) => applied(said, told, { proxy, places, context, upstream }), resources)
 }
 
-/** What one extension is applied with. */
+/** The context in which one extension is applied. */
 interface Scope {
   readonly proxy: ExtendedProxy
   readonly places: Places
   readonly context: RenderContext
-  /** The upstream that an extension is said of; empty for the proxy itself. */
+  /** The upstream that the extension is configured on; empty for the proxy's own extensions. */
   readonly upstream: string
 }
 
@@ -103,12 +103,12 @@ function applied(said: RulesetExtension, resources: ProxyResources, scope: Scope
   }
 
   if (!isForVersion(said.EnvoyVersion, context.envoy.version)) {
-    const reason = `it is for Envoy ${said.EnvoyVersion}, and this is ${context.envoy.version || 'of an unknown version'}`
+    const reason = `requires Envoy ${said.EnvoyVersion}, but the version is ${context.envoy.version || 'unknown'}`
     return said.Required ? withoutEffect(reason) : resources
   }
   if (said.Name === 'builtin/wasm' && !takesModules(context.envoy.version, said)) {
-    const risk = `Envoy ${context.envoy.version || 'of an unknown version'} may crash when it gets its first module while it runs`
-    return withoutEffect(`${risk}: use 1.39 or newer, or take the risk with "EnvoyVersion": ">= 1.36"`)
+    const risk = `Envoy ${context.envoy.version || 'of an unknown version'} may crash when it loads its first Wasm module at runtime`
+    return withoutEffect(`${risk}: use 1.39 or newer, or accept the risk with "EnvoyVersion": ">= 1.36"`)
   }
   const read = readExtension(said)
   if ('problems' in read) return withoutEffect(read.problems.join('; '))
@@ -140,7 +140,7 @@ function applied(said: RulesetExtension, resources: ProxyResources, scope: Scope
     listeners: changed('listeners'),
     routes: changed('routes'),
   }
-  if (!isUsed) return said.Required ? withoutEffect('there is nothing here that it could change') : resources
+  if (!isUsed) return said.Required ? withoutEffect('it matches no resource of this proxy') : resources
   const known = new Set(next.clusters.map(({ name }) => name))
   const added = (extension.clusters ?? []).filter(({ name }) => !known.has(name))
   return { ...next, clusters: [...next.clusters, ...added] }
@@ -169,7 +169,9 @@ function extensionOf(read: ReadExtension, isRequired: boolean, scope: Scope): Ex
   }
 }
 
-/** The listeners that an extension is for, as far as that can be seen of one that makes no sense. */
+/**
+ * Returns the direction of the listeners that an extension targets. Works on invalid arguments too, as far as possible.
+ */
 export function directionOf({ Arguments }: RulesetExtension, upstream: string): Direction {
   const type = Arguments['ListenerType'] ?? Arguments['Listener']
   return upstream !== '' || type === 'outbound' ? 'outbound' : 'inbound'
@@ -177,7 +179,7 @@ export function directionOf({ Arguments }: RulesetExtension, upstream: string): 
 
 const CONSTRAINT = /^(>=|<=|>|<|=|!=|~>)?\s*v?(\d+(?:\.\d+)*)$/
 
-/** Whether a version fits all constraints, such as `>= 1.36, < 1.41`. What is no constraint fits nothing. */
+/** Whether a version satisfies all constraints, such as `>= 1.36, < 1.41`. A malformed constraint matches nothing. */
 export function isForVersion(constraints: string, version: string): boolean {
   return constraints.split(',').every((constraint) => {
     if (constraint.trim() === '') return true
@@ -192,7 +194,7 @@ export function isForVersion(constraints: string, version: string): boolean {
     if (operator === '>') return isAtLeast && !isEqual
     if (operator === '<') return !isAtLeast
     if (operator === '<=') return !isAtLeast || isEqual
-    // `~> 1.36` ends before 2, and `~> 1.36.2` before 1.37.
+    // `~> 1.36` means below 2, and `~> 1.36.2` means below 1.37.
     const end = wanted.slice(0, -1)
     return isAtLeast && !isFrom(version, [...end.slice(0, -1), (end.at(-1) ?? 0) + 1])
   })
@@ -201,7 +203,7 @@ export function isForVersion(constraints: string, version: string): boolean {
 const nameOf = (resource: object): string =>
   String('name' in resource ? resource.name : 'cluster_name' in resource ? resource.cluster_name : '')
 
-/** Which resources are for the service itself, and which for what upstream. */
+/** Classifies resources by direction, and outbound resources by upstream. */
 class Places {
   readonly #proxy: ExtendedProxy
   readonly #upstreams = new Map<string, string>()
@@ -218,7 +220,7 @@ class Places {
     }
   }
 
-  /** Undefined for what belongs to neither side, such as a place for keys. */
+  /** Returns undefined for a resource that is neither inbound nor outbound, such as a JWKS cluster. */
   of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): PlacedResource | undefined {
     const name = nameOf(resource)
     const upstream = this.#upstreams.get(name)

@@ -1,5 +1,5 @@
 /**
- * `builtin/ext-authz`: asks somebody else about each call that intentions allow.
+ * `builtin/ext-authz`: checks each connection or request that intentions allow with an external authorization service.
  */
 import type { ExtAuthzArguments, TextMatch } from '#codec'
 import { type Message, typed } from '../messages.ts'
@@ -24,14 +24,14 @@ type StatusCode = NonNullable<Message<'envoy.type.v3.HttpStatus'>['code']>
 const LOCAL = 'local_ext_authz'
 const STAT_PREFIX = 'response'
 
-/** @param isRequired - whether nobody gets in while nobody answers */
+/** @param isRequired - whether to fail closed while the authorization service is unavailable */
 export function extAuthz(
   { ListenerType, InsertOptions, Config }: ExtAuthzArguments,
   proxy: ExtendedProxy,
   isRequired: boolean,
 ): Extension {
   const target = Config.GrpcService?.Target ?? Config.HttpService?.Target
-  if (!target) throw new Error('nobody is asked')
+  if (!target) throw new Error('no authorization service is configured')
   const asked = askedBy(target, proxy, { local: LOCAL, protocol: Config.GrpcService ? 'grpc' : 'http' })
   const filter = requestFilter(Config, asked, isRequired)
   const insert = (filters: readonly HttpFilter[]) => inserted(filters, filter, InsertOptions)
@@ -52,7 +52,7 @@ function requestFilter(config: Config, asked: Asked, isRequired: boolean): HttpF
       ...(isRequired ? {} : { failure_mode_allow: true }),
       ...(config.StatusOnError === 0
         ? {}
-        : // The numbers of the statuses are those of HTTP, and the library takes them for the names.
+        : // The enum values equal the HTTP status codes, and the protobuf library accepts numbers in place of names.
           { status_on_error: { code: config.StatusOnError as unknown as StatusCode } }),
       ...(body
         ? {
@@ -67,7 +67,7 @@ function requestFilter(config: Config, asked: Asked, isRequired: boolean): HttpF
       ...(config.BootstrapMetadataLabelsKey === ''
         ? {}
         : { bootstrap_metadata_labels_key: config.BootstrapMetadataLabelsKey }),
-      // What is known of the caller stands there.
+      // The `consul` namespace holds the caller's identity.
       metadata_context_namespaces: ['consul', ...(config.MetadataContextNamespaces ?? [])],
       include_peer_certificate: config.IncludePeerCertificate,
       transport_api_version: 'V3',
@@ -122,9 +122,13 @@ function matcher({
   return { ...found, ...(IgnoreCase ? { ignore_case: true } : {}) }
 }
 
-/** @throws Error where nobody can be asked about whole connections */
+/**
+ * Adds the network (L4) filter.
+ *
+ * @throws Error if no gRPC service is configured
+ */
 function withConnections(listener: Listener, config: Config, asked: Asked, isRequired: boolean): Listener {
-  if (!config.GrpcService) throw new Error('connections whose requests are not looked at need a GrpcService')
+  if (!config.GrpcService) throw new Error('a TCP (L4) listener requires a GrpcService')
   return withNetworkFilter(listener, {
     name: 'envoy.filters.network.ext_authz',
     typed_config: typed('envoy.extensions.filters.network.ext_authz.v3.ExtAuthz', {
@@ -137,7 +141,11 @@ function withConnections(listener: Listener, config: Config, asked: Asked, isReq
   })
 }
 
-/** Puts the filter where somebody wants it. @throws Error where the filter is not there that it should stand beside */
+/**
+ * Inserts the filter at the configured position.
+ *
+ * @throws Error if the filter that the position refers to does not exist
+ */
 function inserted(
   filters: readonly HttpFilter[],
   added: HttpFilter,
@@ -147,6 +155,6 @@ function inserted(
   if (!Location.endsWith('Match')) return beforeLast(filters, added)
   const isNamed = ({ name }: HttpFilter) => name === FilterName
   const at = Location.includes('First') ? filters.findIndex(isNamed) : filters.findLastIndex(isNamed)
-  if (at < 0) throw new Error(`there is no filter "${FilterName}"`)
+  if (at < 0) throw new Error(`filter "${FilterName}" not found`)
   return filters.toSpliced(Location.startsWith('After') ? at + 1 : at, 0, added)
 }

@@ -1,5 +1,5 @@
 /**
- * What extensions are made of: changes of single resources, and the clusters that they need.
+ * Building blocks for Envoy extensions: changes to individual resources, and the clusters that they need.
  */
 import type { ExtensionTarget, GrpcTarget } from '#codec'
 import type { RulesetCluster, RulesetExtension, RulesetUpstream } from '#mesh'
@@ -11,36 +11,40 @@ import { addressOf, seconds } from '../resources/values.ts'
 
 export type Direction = 'inbound' | 'outbound'
 
-/** A proxy, as far as extensions look at it. */
+/** The view of a proxy that extensions need. */
 export interface ExtendedProxy {
   readonly extensions: readonly RulesetExtension[]
-  /** All that it calls. */
+  /** All of its upstreams. */
   readonly upstreams: readonly RulesetUpstream[]
   readonly clusters: readonly RulesetCluster[]
-  /** The names of the listeners that it is called at. */
+  /** The names of its inbound listeners. */
   readonly listeners: ReadonlySet<string>
-  /** The names of what else is for its callers. */
+  /** The names of its other inbound resources. */
   readonly inbound: ReadonlySet<string>
-  /** The protocol of its callers. */
+  /** The inbound protocol. */
   readonly protocol: string
-  /** Whether upstreams can be functions of AWS Lambda. */
+  /** Whether upstreams can be AWS Lambda functions. */
   readonly callsFunctions: boolean
 }
 
-/** A resource with what it is for. */
+/** A resource with its direction and upstream. */
 export type PlacedResource = {
   readonly [K in ResourceKind]: {
     readonly kind: K
     readonly resource: ProxyResources[K][number]
     readonly direction: Direction
-    /** The upstream that it is for alone; undefined for others. */
+    /** The upstream that the resource belongs to; undefined if it is not specific to one. */
     readonly upstream: string | undefined
   }
 }[ResourceKind]
 
 /** One extension of one proxy. */
 export interface Extension {
-  /** What it changes of a resource, and the same object where that is nothing. @throws Error where it cannot */
+  /**
+   * Returns the modified resource, or the same object if nothing changes.
+   *
+   * @throws Error if the change cannot be applied
+   */
   change<P extends PlacedResource>(placed: P): P['resource']
   readonly clusters?: readonly Cluster[]
 }
@@ -50,7 +54,7 @@ const TIMEOUT_MS = 1_000
 
 export const millisecondsOf = (ns: number | bigint): number => Number(ns) / NS_PER_MS
 
-/** Changes listeners of one direction, and nothing else. */
+/** Creates a change that applies only to the listeners of one direction. */
 export const ofListeners = (
   direction: Direction,
   change: (listener: Listener, upstream: string | undefined) => Listener,
@@ -61,7 +65,7 @@ export const ofListeners = (
       : placed.resource,
 })
 
-/** Changes the filters for requests of a listener; one that looks at no requests stays the same object. */
+/** Changes a listener's HTTP filters. An L4 listener is returned unchanged, as the same object. */
 export function withHttpFilters(
   listener: Listener,
   change: (filters: readonly HttpFilter[], manager: Filter) => readonly HttpFilter[],
@@ -82,14 +86,14 @@ const chainsOf = ({ filter_chains = [], default_filter_chain }: Listener) => [
   ...(default_filter_chain ? [default_filter_chain] : []),
 ]
 
-/** Puts a filter before the last one, which sends requests or connections on. */
+/** Inserts a filter before the terminal filter (the router or TCP proxy). */
 export const beforeLast = <F>(filters: readonly F[], added: F): readonly F[] => [
   ...filters.slice(0, -1),
   added,
   ...filters.slice(-1),
 ]
 
-/** Adds a filter for connections to chains that look at no requests. */
+/** Adds a network filter to the listener's L4 filter chains. */
 export const withNetworkFilter = (listener: Listener, added: Filter): Listener =>
   withChains(listener, (chain) =>
     chain.filters?.some((filter) => managerOf(filter))
@@ -97,7 +101,7 @@ export const withNetworkFilter = (listener: Listener, added: Filter): Listener =
       : { ...chain, filters: beforeLast(chain.filters ?? [], added) },
   )
 
-/** Who is asked: the cluster's name, and the cluster itself where there is none yet. */
+/** The service that an extension calls: its cluster name, and any cluster that must be added for it. */
 export interface Asked {
   readonly cluster: string
   readonly timeout: string
@@ -105,10 +109,10 @@ export interface Asked {
 }
 
 /**
- * Finds whom an extension asks: an upstream, which is called as the application calls it, or something on this machine.
+ * Resolves an extension's target: an upstream, reached the same way as the application reaches it, or a local address.
  *
- * @param local - the name of the cluster for what is on this machine
- * @throws Error for a service that is no upstream of the proxy
+ * @param local - the cluster name to use for a local address
+ * @throws Error if the service is not an upstream of the proxy
  */
 export function askedBy(
   { Service, URI, Timeout }: ExtensionTarget,
@@ -119,7 +123,7 @@ export function askedBy(
   if (Service?.Name) {
     const upstream = upstreams.find(({ Name }) => Name === Service.Name)
     const [cluster] = Object.values(upstream?.ClusterOfNode ?? {})
-    if (!cluster) throw new Error(`"${Service.Name}" is no upstream of this proxy`)
+    if (!cluster) throw new Error(`"${Service.Name}" is not an upstream of this proxy`)
     return { cluster, timeout, clusters: [] }
   }
   const { hostname, port } = new URL(URI.includes('://') ? URI : `http://${URI}`)
@@ -135,7 +139,7 @@ export function askedBy(
   return { cluster: local, timeout, clusters: [cluster] }
 }
 
-/** How Envoy calls a gRPC service. */
+/** Builds Envoy's GrpcService message for a target. */
 export const grpcService = (
   { Authority, InitialMetadata }: GrpcTarget,
   { cluster, timeout }: Asked,

@@ -1,6 +1,6 @@
 /**
- * `builtin/aws/lambda`: an upstream that is a function of AWS Lambda. Those who call it sign their requests with the credentials of
- * the machine or container that they run on.
+ * `builtin/aws/lambda`: makes an upstream an AWS Lambda function. Callers sign their requests with the credentials of
+ * their host or container.
  */
 import type { LambdaArguments } from '#codec'
 import { LAMBDA_ARN, type RulesetUpstream } from '#mesh'
@@ -14,12 +14,12 @@ import { beforeLast, type Extension, withHttpFilters } from './extension.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** @param upstreams - those that the function is: the service that it stands for, in each way that it is called */
+/** @param upstreams - all upstreams that point to the function's service */
 export function lambda(
   { ARN, PayloadPassthrough, InvocationMode, Region }: LambdaArguments,
   upstreams: readonly RulesetUpstream[],
 ): Extension {
-  // One listener may be for many upstreams, and tells requests apart by the names of their routes.
+  // One listener may serve many upstreams, which are distinguished by their route configuration names.
   const routes = new Set(upstreams.flatMap(routesNames))
   const clusters = new Set(upstreams.flatMap(ownClusters))
   const region = Region || (LAMBDA_ARN.exec(ARN)?.[1] ?? '')
@@ -45,7 +45,7 @@ export function lambda(
   }
 }
 
-/** The clusters that are the upstream itself, and no other service that its chain leads to. */
+/** Returns the clusters of the upstream's own service, excluding other services that its chain routes to. */
 const ownClusters = ({ Name, Chain, ClusterOfNode }: RulesetUpstream): readonly string[] =>
   Object.entries(ClusterOfNode).flatMap(([node, cluster]) => {
     const target = Chain.Targets?.[Chain.Nodes?.[node]?.Resolver?.Target ?? '']
@@ -57,7 +57,7 @@ function routesNameOf(filter: Filter): string {
   return manager?.rds?.route_config_name ?? manager?.route_config?.name ?? ''
 }
 
-/** The cluster under its own name, which routes have, with the address of the functions. */
+/** Points a cluster at the Lambda API. It keeps its name, which routes reference. */
 const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: string): Cluster => ({
   name,
   alt_stat_name,
@@ -68,6 +68,6 @@ const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: str
     endpoints: [{ lb_endpoints: [{ endpoint: { address: addressOf({ Address: host, Port: 443 }) } }] }],
   },
   transport_socket: publicTls(host),
-  // By this the filter knows that requests go to a function.
+  // This metadata tells the filter that the cluster is a Lambda endpoint.
   metadata: { filter_metadata: { 'com.amazonaws.lambda': { egress_gateway: true } } },
 })

@@ -1,5 +1,5 @@
 /**
- * `builtin/lua`: a script that sees each request and answer.
+ * `builtin/lua`: runs a Lua script on each request and response.
  */
 import type { LuaArguments } from '#codec'
 import { typed } from '../messages.ts'

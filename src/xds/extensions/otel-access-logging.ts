@@ -1,5 +1,5 @@
 /**
- * `builtin/otel-access-logging`: tells a collector of OpenTelemetry what passes.
+ * `builtin/otel-access-logging`: sends access logs to an OpenTelemetry collector.
  */
 import type { OtelAccessLoggingArguments } from '#codec'
 import { type AnyMessage, typed, typeUrlOf } from '../messages.ts'
@@ -10,7 +10,7 @@ import { retryPolicy } from './wasm.ts'
 
 const LOCAL = 'local_otel_collector'
 const LOG_NAME = 'otel-logs'
-/** Filters that tell of what they handle. */
+/** The filters that support access logs. */
 const LOGGING: ReadonlySet<string> = new Set([
   typeUrlOf('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'),
   typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'),
@@ -20,7 +20,7 @@ export function otelAccessLogging(
   { ListenerType, Config: config }: OtelAccessLoggingArguments,
   proxy: ExtendedProxy,
 ): Extension {
-  if (!config.GrpcService) throw new Error('there is no collector')
+  if (!config.GrpcService) throw new Error('no collector is configured')
   const asked = askedBy(config.GrpcService.Target, proxy, { local: LOCAL, protocol: 'grpc' })
   const flushMs = millisecondsOf(config.BufferFlushInterval)
   const log = {

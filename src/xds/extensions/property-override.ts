@@ -1,7 +1,7 @@
 /**
- * `builtin/property-override`: sets or removes single fields of what Envoy is told.
+ * `builtin/property-override`: sets or removes individual fields of Envoy resources.
  *
- * Lists stay as they are, and with them all filters: nothing of what intentions say can be taken out.
+ * Repeated fields cannot be patched. That includes all filter lists, so intentions cannot be removed.
  */
 import type { PropertyPatch } from '#codec'
 import type { MessageWriter } from '../messages.ts'

@@ -1,5 +1,5 @@
 /**
- * `builtin/http/localratelimit`: how many requests each instance takes, whoever they come from.
+ * `builtin/http/localratelimit`: limits the request rate of each instance, across all callers.
  */
 import type { LocalRateLimitArguments } from '#codec'
 import { rateLimit } from '../resources/rate-limits.ts'

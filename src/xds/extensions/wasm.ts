@@ -1,5 +1,5 @@
 /**
- * `builtin/wasm`: a module of somebody's own that sees connections or requests.
+ * `builtin/wasm`: runs a user-supplied Wasm module on connections or requests.
  */
 import type { ExtensionRetryPolicy, WasmArguments } from '#codec'
 import { type RulesetExtension, seesRequests } from '#mesh'
@@ -24,14 +24,17 @@ type PluginArguments = WasmArguments['PluginConfig']
 const LOCAL = 'local_wasm'
 const RUNTIME = 'v8'
 
-/** Earlier ones end when they get their first module while they run, on machines whose processors protect memory by keys. */
+/** Earlier Envoy versions crash when they load their first module at runtime, on CPUs with memory protection keys. */
 const FIRST_VERSION = [1, 39]
 
-/** Whether an Envoy can get modules. Where somebody says for which versions an extension is, that is up to them. */
+/**
+ * Whether it is safe to send Wasm modules to an Envoy version. An explicit `EnvoyVersion` constraint overrides the
+ * check.
+ */
 export const takesModules = (version: string, said: RulesetExtension): boolean =>
   said.EnvoyVersion !== '' || isFrom(version, FIRST_VERSION)
 
-/** @param isRequired - whether nothing passes while the module does not run */
+/** @param isRequired - whether to fail closed while the module is not running */
 export function wasm(
   { Protocol, ListenerType, PluginConfig }: WasmArguments,
   proxy: ExtendedProxy,
@@ -103,7 +106,7 @@ const remoteCode = (
 const BASE_MS = 1_000
 const MAX_MS = 10_000
 
-/** How a call of Envoy's own is repeated. */
+/** Builds the retry policy for a call that Envoy makes itself. */
 export const retryPolicy = ({
   NumRetries,
   RetryBackOff,

@@ -1,6 +1,6 @@
 /**
- * For tests: what Envoy's role-based access control decides, as its documentation says it. Only the conditions are known that
- * intentions are made into.
+ * Test fixture: evaluates Envoy RBAC rules as Envoy's documentation specifies. Supports only the conditions that
+ * intentions are compiled to.
  */
 import type { Message } from '../messages.ts'
 
@@ -9,17 +9,17 @@ type Principal = Message<'envoy.config.rbac.v3.Principal'>
 type Permission = Message<'envoy.config.rbac.v3.Permission'>
 type Text = Message<'envoy.type.matcher.v3.StringMatcher'>
 
-/** A request, or a connection of which no more is known than the caller. */
+/** A request, or a connection for which only the caller is known. */
 export interface Asked {
   /** The URI in the caller's certificate. */
   readonly caller: string
   readonly path?: string
   readonly method?: string
-  /** What filters before this one have found out, such as the payloads of tokens, by filter. */
+  /** Dynamic metadata from earlier filters, such as JWT payloads, by filter name. */
   readonly metadata?: Readonly<Record<string, unknown>>
 }
 
-/** Whether a call may pass. */
+/** Whether the rules allow a request or connection. */
 export function passes({ action = 'ALLOW', policies = {} }: Rules, asked: Asked): boolean {
   const isMatched = Object.values(policies).some(
     ({ permissions = [], principals = [] }) =>
@@ -36,7 +36,7 @@ function isCaller(principal: Principal, asked: Asked): boolean {
   if (not) return !isCaller(not, asked)
   if (metadata) return isFound(metadata, asked)
   if (authenticated?.principal_name) return fits(authenticated.principal_name, asked.caller)
-  throw new Error(`no such principal is known: ${JSON.stringify(principal)}`)
+  throw new Error(`unsupported principal: ${JSON.stringify(principal)}`)
 }
 
 function permits(permission: Permission, asked: Asked): boolean {
@@ -58,10 +58,10 @@ function permits(permission: Permission, asked: Asked): boolean {
   if (sourced?.metadata_matcher) return isFound(sourced.metadata_matcher, asked)
   if (url?.path) return asked.path !== undefined && fits(url.path, asked.path)
   if (header?.name === ':method' && header.string_match) return fits(header.string_match, asked.method ?? '')
-  throw new Error(`no such permission is known: ${JSON.stringify(permission)}`)
+  throw new Error(`unsupported permission: ${JSON.stringify(permission)}`)
 }
 
-/** Whether a text is the one that a matcher looks for. */
+/** Whether a string matches a StringMatcher. */
 export function fits({ exact, prefix, safe_regex: pattern }: Text, text: string): boolean {
   if (exact !== undefined) return text === exact
   if (prefix !== undefined) return text.startsWith(prefix)

@@ -1,5 +1,5 @@
 /**
- * Lines about what passes a proxy, as the access logs of `proxy-defaults` say.
+ * Envoy access logs, as configured in the `AccessLogs` of `proxy-defaults`.
  */
 import type { AccessLogs } from '#codec'
 import { type AnyMessage, type Message, typed } from '../messages.ts'
@@ -8,7 +8,7 @@ import type { Listener } from './kinds.ts'
 type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type Format = Message<'envoy.config.core.v3.SubstitutionFormatString'>
 
-/** What a line says where nobody chose it: Envoy's own default with names. */
+/** The default log format: Envoy's default fields, as JSON. */
 const FACTS: Readonly<Record<string, string>> = {
   authority: '%REQ(:AUTHORITY)%',
   bytes_received: '%BYTES_RECEIVED%',
@@ -36,11 +36,11 @@ const FACTS: Readonly<Record<string, string>> = {
   x_forwarded_for: '%REQ(X-FORWARDED-FOR)%',
 }
 
-/** The log of connections or requests that a filter handles; none where logs are off. */
+/** Returns the access log for a filter's connections or requests; empty if logging is disabled. */
 export const filterLogs = (logs: AccessLogs): readonly AccessLog[] =>
   logs.Enabled ? [{ name: 'Consul Listener Filter Log', typed_config: loggerOf(logs) }] : []
 
-/** The log of connections that reach no filter, because nothing at the listener fits them. */
+/** Returns the listener's access log, for connections that match no filter chain. */
 export const listenerLogs = (logs: AccessLogs): Pick<Listener, 'access_log'> =>
   logs.Enabled && !logs.DisableListenerLogs
     ? {
@@ -65,12 +65,12 @@ function loggerOf(logs: AccessLogs): AnyMessage {
 }
 
 function formatOf({ JSONFormat, TextFormat }: AccessLogs): Format {
-  // Envoy ends no line by itself.
+  // Envoy does not append a newline.
   if (TextFormat !== '') return { text_format_source: { inline_string: TextFormat.replace(/\n?$/, '\n') } }
   return { json_format: jsonObject(JSONFormat) ?? FACTS }
 }
 
-/** The object that a text is; undefined where it is none. */
+/** Parses a JSON object; returns undefined for anything else. */
 export function jsonObject(text: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(text)

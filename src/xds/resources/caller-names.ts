@@ -1,32 +1,32 @@
 /**
- * Intentions about whole connections, as the names that a caller's certificate may have.
+ * Enforces L4 intentions in the TLS handshake, as SAN matchers for the caller's certificate.
  *
- * Envoy's access control looks at a connection when the caller has said something. An application that speaks first would tell
- * everybody what it says until then, so TLS already refuses those who may not call. Whoever has a name with unusual letters gets further,
- * and is judged there.
+ * Envoy's RBAC network filter runs only once the caller has sent data. Until then, an application with a server-first
+ * protocol would send its greeting to any caller, so the handshake already rejects denied callers. A caller whose name
+ * has unusual characters passes the handshake and is evaluated by RBAC.
  */
 import { type CallersSaid, OTHERS, ToldCallers } from '#mesh'
 import type { SubjectNames } from './tls.ts'
 
 const ANY = '[^/]*'
-/** What a URI has without any encoding, so that each name stands there in one way but for its case. */
+/** Names that need no percent-encoding in a URI, and so have only one spelling apart from case. */
 const USUAL = /^[\w.-]+$/
 const UNUSUAL = `${ANY}[^\\w./-]${ANY}`
-/** Fits no certificate: an identity is a URI. */
+/** Matches no certificate, because every identity is a URI. */
 const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
 /**
- * Every service of the trust domain. The same CA signs for agents, servers and mesh gateways, which no intention is about: without this
- * check they would pass wherever RBAC lists only the callers to deny.
+ * Matches every service in the trust domain. The same CA also signs for agents, servers and mesh gateways, which
+ * intentions do not cover: without this check they would pass wherever RBAC lists only the callers to deny.
  */
 export const anyService = (trustDomain: string): SubjectNames => [
   { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },
 ]
 
-/** The callers that the TLS handshake admits. */
+/** Returns the SAN matchers for the callers that the TLS handshake admits. */
 export function callerNames(said: CallersSaid, trustDomain: string): SubjectNames {
   const callers = new ToldCallers(said)
-  /** Datacenters whose callers have the same rights, by an expression for those who may call. */
+  /** Groups datacenters by the regex for their allowed services. */
   const datacenters = new Map<string, string[]>()
   for (const datacenter of callers.datacenters) {
     const services = servicesIn(callers, datacenter)
@@ -43,7 +43,7 @@ export function callerNames(said: CallersSaid, trustDomain: string): SubjectName
   return expressions.map((regex) => ({ san_type: 'URI', matcher: { safe_regex: { regex } } }))
 }
 
-/** An expression for the services of a datacenter that may call; empty where none may. */
+/** Returns a regex for a datacenter's allowed services; empty if none is allowed. */
 function servicesIn(callers: ToldCallers, datacenter: string): string {
   const areOthersAllowed = callers.allows(OTHERS, datacenter)
   const different = [...callers.services].filter((name) => callers.allows(name, datacenter) !== areOthersAllowed)
@@ -57,7 +57,10 @@ const oneOf = (names: readonly string[]): string => {
   return [...usual, ...(usual.length === names.length ? [] : [UNUSUAL])].join('|')
 }
 
-/** All texts but some, which are in lower case: expressions of Envoy cannot say that of a whole, but can of each letter. */
+/**
+ * Returns a regex that matches everything except the given lower-case strings. RE2 has no negative lookahead, so the
+ * negation is built character by character.
+ */
 function allBut(texts: readonly string[]): string {
   if (texts.length === 0) return ANY
   const byFirst = Map.groupBy(texts, (text) => text.slice(0, 1))
