@@ -76,7 +76,7 @@ export class PrimaryWord {
   /** Returns the error for a locally unknown token while the primary is not trusted. */
   refusal(): HanseError {
     const { primaryDatacenter } = this.#options
-    const subject = `Primary "${primaryDatacenter}" is not the primary that this datacenter replicates from (see "hanse federation status"), so only tokens stored in this datacenter are valid`
+    const subject = `Primary "${primaryDatacenter}" is not the cluster that this datacenter replicates from (see "hanse federation status"), so only tokens stored in this datacenter are valid`
     return aclError('ACL_NOT_FOUND', { subject })
   }
 
