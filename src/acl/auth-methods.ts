@@ -1,5 +1,5 @@
 /**
- * Auth methods: their settings, checked when they are written, and the logins through them.
+ * ACL auth methods: validation of their configuration on write, and login.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */
@@ -16,13 +16,13 @@ import { authMethodNameProblem } from './names.ts'
 import type { ExpirationBounds } from './prepare-token.ts'
 import { HIDDEN_SECRET } from './resolve.ts'
 
-/** What logins need from outside: a way to the identity provider, and the time. */
+/** The dependencies of a login: an HTTP transport to the identity provider, and a clock. */
 export interface AuthMethodDependencies {
   readonly transport: HttpTransport
   readonly clock: Clock
 }
 
-/** One auth method, ready for logins. Keep it as long as the method is unchanged: it holds fetched keys. */
+/** An auth method that is ready for logins. Reuse it while the method is unchanged, because it caches fetched keys. */
 export interface AuthMethod {
   readonly name: string
   readonly shape: IdentityShape
@@ -30,13 +30,13 @@ export interface AuthMethod {
   login(bearerToken: string, signal?: AbortSignal): Promise<LoginIdentity>
 }
 
-/** Longest bearer token that is looked at. */
+/** Maximum length of a bearer token. */
 export const MAX_BEARER_CHARACTERS = 64 * 1024
 
 const TYPES = ['jwt', 'kubernetes'] as const
 type AuthMethodType = (typeof TYPES)[number]
 
-/** Makes a stored auth method ready for logins. @throws HanseError AUTH_METHOD_INVALID */
+/** Prepares a stored auth method for logins. @throws HanseError AUTH_METHOD_INVALID */
 export function authMethod(stored: ACLAuthMethod, dependencies: AuthMethodDependencies): AuthMethod {
   const { shape, login } = MAKERS[typeOf(stored)](stored, dependencies)
   return {
@@ -54,7 +54,7 @@ export function authMethod(stored: ACLAuthMethod, dependencies: AuthMethodDepend
   }
 }
 
-/** What selectors and names of a method's binding rules may refer to. */
+/** Returns the fields and variables that the method's binding rules may use in selectors and bind names. */
 export function identityShape(stored: ACLAuthMethod): IdentityShape {
   return typeOf(stored) === 'kubernetes' ? KUBERNETES_SHAPE : jwtShape(jwtConfig(stored.Config))
 }
@@ -80,12 +80,12 @@ const MAKERS: Readonly<Record<AuthMethodType, Maker>> = {
 }
 
 /**
- * Settings of an auth method that are shown only to those who may write it. In lower case, because keys are read in any
- * spelling.
+ * Auth method settings that are shown only to callers with write access. Lower case, because config keys are
+ * case-insensitive.
  */
 const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt'])
 
-/** An auth method as it is shown to callers who may read but not write it. */
+/** Redacts an auth method's secrets, for callers with read but not write access. */
 export function withoutMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
   if (method.Config === null) return method
   const shown = Object.entries(method.Config).map(([key, value]) =>
@@ -94,9 +94,9 @@ export function withoutMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
   return { ...method, Config: Object.fromEntries(shown) }
 }
 
-/** What a new or changed auth method is checked against. */
+/** The context for validating a new or updated auth method. */
 export interface AuthMethodRules {
-  /** The method of that name as it is; undefined for a new one. */
+  /** The existing method with that name, or undefined for a new one. */
   readonly before: ACLAuthMethod | undefined
   /** Whether this is the primary datacenter. */
   readonly primary: boolean
@@ -104,7 +104,7 @@ export interface AuthMethodRules {
 }
 
 /**
- * An auth method that someone writes → what is stored.
+ * Validates and normalizes a submitted auth method for storage.
  *
  * @throws HanseError AUTH_METHOD_INVALID
  */

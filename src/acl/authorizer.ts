@@ -1,14 +1,14 @@
 /**
- * The rules of all policies of a token, compiled into the object that every operation asks.
+ * The ACL authorizer: the compiled rules of all of a token's policies, which every operation checks.
  *
- * Rules on one name are merged over all policies (deny before write before list before read); then an exact name beats
- * every prefix and the longest prefix wins; what no rule speaks about is decided by the default policy, except for ACLs and
- * snapshots, which hold every secret and are never granted by default. `mesh` and `peering` follow `operator` where no rule
- * names them.
+ * Rules for the same name are merged across policies, with the precedence deny, write, list, read. An exact match beats
+ * any prefix, and the longest prefix wins. If no rule matches, the default policy decides, except for ACLs and
+ * snapshots, which expose every secret and are never granted by default. `mesh` and `peering` fall back to `operator`
+ * if they have no rule.
  *
- * The store takes names of nodes and services that differ only in case for one. So do rules that restrict: a deny on
- * `payroll` holds for `PAYROLL` too. A rule that grants does so only for the spelling that it names: certificates carry
- * names as they were spelled, and whoever checks one may be case-sensitive.
+ * The store treats node and service names as case-insensitive, and so do rules that restrict: a deny on `payroll` also
+ * applies to `PAYROLL`. A rule that grants applies only to its exact spelling, because certificates carry names as
+ * spelled and a verifier may be case-sensitive.
  *
  * Source: the public ACL rules reference; test/vectors/http-acl.json.
  */
@@ -17,23 +17,21 @@ import { aclError } from './errors.ts'
 import type { RuleTable } from './rule-table.ts'
 import { type Level, NAMED_RESOURCES, type NamedResource, SCALAR_RESOURCES, type ScalarResource } from './rules.ts'
 
-/** What happens where no rule says anything: `acl.default_policy`. */
+/** The decision when no rule matches: `acl.default_policy`. */
 export type DefaultPolicy = 'allow' | 'deny'
-/** What someone wants to do with a resource; `list` is an access of its own for keys only. */
+/** The requested type of access. `list` applies only to keys. */
 export type Access = 'read' | 'list' | 'write'
-/** How much of what is asked for may be read, whether it is there or not. */
+/** How much of a queried range a token may read, regardless of which records exist. */
 export type Reach = 'all' | 'some' | 'none'
 
-/** The rules on names of one resource, as they were written and with folded names. */
+/** The name rules of one resource, both as written and case-folded. */
 export interface NamedRules {
   readonly written: RuleTable
-  /**
-   * The same rules with folded names, where the tables fold them; undefined where each spelling is a name of its own.
-   */
+  /** The same rules with case-folded names. Undefined if the resource's names are case-sensitive. */
   readonly folded: RuleTable | undefined
 }
 
-/** The rules on names for each resource, and those on the intentions of services. */
+/** The name rules of each resource, plus the rules for service intentions. */
 export type NamedTables = Readonly<Record<NamedResource | 'intention', NamedRules>>
 
 const READS = (level: Level) => level !== 'deny'
@@ -41,17 +39,20 @@ const LISTS = (level: Level) => level === 'list' || level === 'write'
 const WRITES = (level: Level) => level === 'write'
 const GRANTS: Readonly<Record<Access, (level: Level) => boolean>> = { read: READS, list: LISTS, write: WRITES }
 
-/** Every name, as the source or destination of an intention. */
+/** The wildcard source or destination of an intention. */
 export const WILDCARD = '*'
 
-/** Answers what the holder of one set of policies may do; see the top of this file for which rule counts. */
+/** Decides what a set of policies permits. See the file header for rule precedence. */
 export class Authorizer {
   readonly #scalars: ReadonlyMap<ScalarResource, Level>
   readonly #tables: NamedTables
   readonly #byDefault: boolean
   readonly #aclByDefault: boolean
 
-  /** @param manages - grants ACLs by default too: for a server without ACLs and for the server itself */
+  /**
+   * @param manages - also grants ACL access by default, for a server with ACLs disabled and for the server's own
+   *   requests
+   */
   constructor(scalars: ReadonlyMap<ScalarResource, Level>, tables: NamedTables, byDefault: boolean, manages: boolean) {
     this.#scalars = scalars
     this.#tables = tables
@@ -67,7 +68,7 @@ export class Authorizer {
     return this.#scalar('acl', WRITES, this.#aclByDefault)
   }
 
-  /** A snapshot holds every secret: it needs what managing ACLs needs. */
+  /** A snapshot contains every secret, so it requires ACL write permission. */
   snapshot(): boolean {
     return this.aclWrite()
   }
@@ -164,13 +165,14 @@ export class Authorizer {
     return this.#all('service', prefix, READS)
   }
 
-  /** Whether at least one service may be written, which is the right to read what every service in the mesh may see. */
+  /** Whether at least one service is writable, which grants read access to data that every mesh service may see. */
   serviceWriteAny(): boolean {
     return this.#byDefault || this.#tables.service.written.some(WRITES)
   }
 
   /**
-   * Whether the token can use large requests: it may write something, or read keys, many of which fit into one transaction.
+   * Whether the token has a use for large requests: it can write something, or read keys, many of which fit in one
+   * transaction.
    */
   sendsLargeRequests(): boolean {
     if (this.#byDefault || this.#tables.key.written.some(READS) || [...this.#scalars.values()].some(WRITES)) return true
@@ -189,21 +191,21 @@ export class Authorizer {
     return this.#named('key', key, READS)
   }
 
-  /** How much may be read below a prefix, by the rules alone: no key need exist. */
+  /** How much is readable under a prefix, based only on the rules and not on which keys exist. */
   keyReach(prefix: string): Reach {
     if (this.#all('key', prefix, READS)) return 'all'
     const { written } = this.#tables.key
     return this.#grants(written.prefixLevel(prefix), READS) || written.someBelow(prefix, READS) ? 'some' : 'none'
   }
 
-  /** How much may be read under a name from a request; stored records may spell it in another case. */
+  /** How much is readable for a requested name, given that stored records may spell it in a different case. */
   reach(resource: 'node' | 'service' | 'session', name: string): Reach {
     if (this.#named(resource, name, READS)) return 'all'
     const { folded } = this.#tables[resource]
     return folded !== undefined && this.#grants(folded.level(foldCase(name)), READS) ? 'some' : 'none'
   }
 
-  /** Listing below a prefix, where key lists need a right of their own. */
+  /** Whether keys under a prefix may be listed, when the key list policy is enabled. */
   keyList(prefix: string): boolean {
     return this.#named('key', prefix, LISTS)
   }
@@ -212,30 +214,31 @@ export class Authorizer {
     return this.#named('key', key, WRITES)
   }
 
-  /** Writing or deleting everything below a prefix: no rule below it may say less. */
+  /** Whether everything under a prefix may be written or deleted. No rule under the prefix may grant less. */
   keyWritePrefix(prefix: string): boolean {
     return this.#all('key', prefix, WRITES)
   }
 
-  /** The wildcard is readable where any service's intentions are. */
+  /** The wildcard is readable if any service's intentions are readable. */
   intentionRead(name: string): boolean {
     return name === WILDCARD
       ? this.#byDefault || this.#tables.intention.written.some(READS)
       : this.#named('intention', name, READS)
   }
 
-  /** The wildcard is writable where every service's intentions are. */
+  /** The wildcard is writable only if every service's intentions are writable. */
   intentionWrite(name: string): boolean {
     return name === WILDCARD ? this.#all('intention', '', WRITES) : this.#named('intention', name, WRITES)
   }
 
-  /** What happens between two services without an intention. */
+  /** Whether calls between two services are allowed when no intention matches. */
   intentionDefaultAllow(): boolean {
     return this.#byDefault
   }
 
   /**
-   * Answers by the names of resource and access, for callers that ask on behalf of someone (`/v1/internal/acl/authorize`).
+   * Checks a permission given by resource and access name, for clients that authorize on another caller's behalf
+   * (`/v1/internal/acl/authorize`).
    *
    * @throws HanseError RESOURCE_UNKNOWN, ACCESS_UNKNOWN
    */
@@ -252,7 +255,7 @@ export class Authorizer {
     return access === 'write' ? this.intentionWrite(segment) : this.intentionRead(segment)
   }
 
-  /** Returns whether a resource without names is granted; undefined for resources that have names. */
+  /** Checks access to a resource without names. Returns undefined for a named resource. */
   #scalarAllows(resource: string, access: string): boolean | undefined {
     if (!SCALAR_RESOURCES.some((name) => name === resource)) return undefined
     const reads = access === 'read'
@@ -276,7 +279,7 @@ export class Authorizer {
     return level === undefined ? otherwise : grants(level)
   }
 
-  /** Both must grant it: the rules as they are written, and the rules on all spellings of the name. */
+  /** Both the rules as written and the case-folded rules must grant access. */
   #named(resource: keyof NamedTables, name: string, grants: (level: Level) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     if (!this.#grants(written.level(name), grants)) return false

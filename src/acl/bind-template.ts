@@ -1,24 +1,25 @@
 /**
- * Names with variables: `web-${serviceaccount.name}`. Plain text and `${variable}`; `$${` stands for `${`.
+ * Templates for bind names, such as `web-${serviceaccount.name}`: plain text and `${variable}`, with `$${` as an escape
+ * for `${`.
  *
- * Values are inserted in lower case, which names of services and nodes have to have; the text around them stays as written.
- * A variable that has no value is an error and never an empty text: a name must not become another, existing one.
+ * Values are lower-cased, as service and node names require, while the literal text is unchanged. A missing variable is
+ * an error rather than an empty string, so that a name cannot collapse into a different, existing name.
  *
- * Source: the public binding rule reference; refusals as in test/vectors/cli-acl.txt.
+ * Source: the public binding rule reference; error messages as in test/vectors/cli-acl.txt.
  */
 
-/** What is wrong with a template; the message has line and column. */
+/** A template error. The message includes the line and column. */
 export class TemplateProblem extends Error {}
 
-/** Longest template, in characters. */
+/** Maximum template length in characters. */
 export const MAX_TEMPLATE_CHARACTERS = 4096
 
 const VARIABLE = /^[A-Za-z_][A-Za-z0-9_.-]*$/
 
 /**
- * Fills the variables in.
+ * Substitutes the variables in a template.
  *
- * @param variables - `serviceaccount.name` → its value
+ * @param variables - values by variable name, such as `serviceaccount.name`
  * @throws TemplateProblem
  */
 export function fillTemplate(template: string, variables: ReadonlyMap<string, string>): string {

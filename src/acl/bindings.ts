@@ -1,8 +1,8 @@
 /**
- * Binding rules: what a login's token is linked to.
+ * ACL binding rules, which determine the policies, roles and identities of a token created by a login.
  *
- * An auth method says who someone is; each rule of the method whose selector matches adds a link to the new token. No
- * match, no token.
+ * The auth method establishes the identity, and each of its rules with a matching selector adds a link to the new
+ * token. If no rule matches, no token is created.
  *
  * Source: docs/protocol/federation.md §11; the public binding rule reference.
  */
@@ -16,20 +16,20 @@ import type { StoredObjects } from './stored-objects.ts'
 import { checkTemplatedPolicy } from './templated-policies.ts'
 
 export const BIND_TYPES = ['service', 'node', 'role', 'policy', 'templated-policy'] as const
-/** What a binding rule links a new token to. */
+/** The type of object that a binding rule links a new token to. */
 export type BindType = (typeof BIND_TYPES)[number]
 
-/** Which variables an auth method's identities have: what selectors and names may refer to. */
+/** The fields and variables of an auth method's identities, for use in selectors and bind names. */
 export interface IdentityShape {
   readonly fields: FilterFields
   readonly variables: readonly string[]
 }
 
-/** Who logs in, as the auth method found out. */
+/** The identity that an auth method verified for a login. */
 export interface LoginIdentity {
-  /** What selectors are matched against; has the shape's fields. */
+  /** The fields that selectors are matched against, as described by the schema. */
   readonly selectable: Readonly<Record<string, unknown>>
-  /** What names are filled with; a variable without a value is missing. */
+  /** The values for bind name templates. Variables without a value are absent. */
   readonly variables: ReadonlyMap<string, string>
 }
 
@@ -40,9 +40,9 @@ export type LoginLinks = Pick<
 >
 
 /**
- * A binding rule that someone writes → what is stored.
+ * Validates and normalizes a submitted binding rule for storage.
  *
- * @param shapeOf - what identities of an auth method have; undefined when there is no such method
+ * @param shapeOf - returns an auth method's identity schema, or undefined if the method does not exist
  * @throws HanseError BINDING_RULE_INVALID, BINDING_RULE_NO_METHOD, ACL_UPDATE_NOT_FOUND
  */
 export function prepareBindingRule(
@@ -76,7 +76,7 @@ function checkSelector(selector: string, shape: IdentityShape): void {
   }
 }
 
-/** A value that any variable could have. */
+/** A placeholder value that is valid for any variable. */
 const SAMPLE = 'x'
 
 function checkBindName(rule: ACLBindingRule, shape: IdentityShape): void {
@@ -95,7 +95,7 @@ function checkBindName(rule: ACLBindingRule, shape: IdentityShape): void {
   }
 }
 
-/** The binding rules whose selector matches whoever logs in. */
+/** Returns the binding rules whose selector matches the login's identity. */
 export function matchingRules(
   rules: readonly ACLBindingRule[],
   { selectable }: LoginIdentity,
@@ -105,12 +105,12 @@ export function matchingRules(
 }
 
 /**
- * The links of a login.
+ * Computes the links of a login's token.
  *
  * @param matching - see matchingRules()
- * @param datacenter - where the login happens; node identities count there
- * @returns undefined when no rule gives anything: the login is refused
- * @throws HanseError BIND_NAME_INVALID when a matching rule makes a name that cannot be one
+ * @param datacenter - the datacenter of the login, to which node identities are scoped
+ * @returns undefined if no rule grants anything, in which case the login is denied
+ * @throws HanseError BIND_NAME_INVALID if a matching rule produces an invalid name
  */
 export function bindIdentity(
   matching: readonly ACLBindingRule[],

@@ -1,5 +1,5 @@
 /**
- * Objects that every datacenter has from its first start: two policies and the anonymous token.
+ * The built-in ACL objects that every datacenter starts with: two policies and the anonymous token.
  *
  * Source: test/vectors/identities.json, test/vectors/http-acl.json.
  */
@@ -7,7 +7,7 @@ import { ACLPolicy, ACLToken } from '#codec'
 import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT_ID, GLOBAL_READ_ONLY_ID } from './builtin-ids.ts'
 import { policyHash, tokenHash } from './hashes.ts'
 
-/** Every resource, in the order of the recorded policies. */
+/** All resources, in the order of the policies in the test vectors. */
 const EVERYTHING = [
   { scalar: 'acl' },
   { prefix: 'agent' },
@@ -58,7 +58,7 @@ export function builtinPolicyById(id: string): ACLPolicy | undefined {
   return builtinPolicies.find((policy) => policy.ID === id)
 }
 
-/** What a request without a token is; users may give it policies. */
+/** Creates the anonymous token, used for requests without a token. Users may attach policies to it. */
 export function anonymousToken(createTime: string): ACLToken {
   const token = ACLToken.of({
     AccessorID: ANONYMOUS_ACCESSOR,
@@ -69,7 +69,7 @@ export function anonymousToken(createTime: string): ACLToken {
   return { ...token, Hash: tokenHash(token) }
 }
 
-/** A token that may do everything: the answer to a bootstrap, or the one that the configuration names. */
+/** Creates a global management token, for a bootstrap or for the configured initial management token. */
 export function managementToken(token: { accessor: string; secret: string; description: string; createTime: string }) {
   const made = ACLToken.of({
     AccessorID: token.accessor,

@@ -1,5 +1,5 @@
 /**
- * Checks of the identities in a token or role that someone writes.
+ * Validates the service identities, node identities and templated policies of a submitted token or role.
  *
  * Source: test/vectors/http-acl.json "acl role", "acl token".
  */
@@ -10,16 +10,19 @@ import { checkTemplatedPolicy } from './templated-policies.ts'
 
 type Identities = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
-/** Who holds the identities: `local` for tokens that live in one datacenter, where lists of datacenters make no sense. */
+/**
+ * The owner of the identities. `local` marks a token that exists in one datacenter, for which datacenter lists are
+ * invalid.
+ */
 export interface Holder {
   readonly kind: 'token' | 'role'
   readonly local: boolean
 }
 
 /**
- * Checks the identities of a token or role that someone writes.
+ * Validates the identities of a submitted token or role.
  *
- * @returns the identities, templates completed by ID and name; null where there are none
+ * @returns the identities, with each template's ID and name filled in, and null in place of empty lists
  * @throws HanseError IDENTITY_INVALID
  */
 export function checkIdentities(given: Identities, holder: Holder): Identities {

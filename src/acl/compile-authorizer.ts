@@ -1,8 +1,8 @@
 /**
- * The rules of all policies of one token → one authorizer.
+ * Compiles the rules of all of a token's policies into one authorizer.
  *
- * Rules on one name are merged over all policies: deny before write before list before read. What rules of services say
- * about intentions is merged separately; where no rule sets a level for them, it follows from the service's.
+ * Rules for the same name are merged across policies, with the precedence deny, write, list, read. The `intentions`
+ * levels of service rules are merged separately; if no rule sets one, it is derived from the service's level.
  */
 import { foldCase } from '#base'
 import { Authorizer, type DefaultPolicy, type NamedRules, type NamedTables } from './authorizer.ts'
@@ -13,12 +13,12 @@ export interface AuthorizerOptions {
   readonly defaultPolicy: DefaultPolicy
 }
 
-/** Compiles the rules of all policies of one token. Keep it with the set of policies: it is asked often. */
+/** Compiles the rules of all of a token's policies. Cache the result per policy set, because it is used often. */
 export function compileAuthorizer(policies: readonly PolicyRules[], options: AuthorizerOptions): Authorizer {
   return new Authorizer(mergedScalars(policies), tablesOf(policies), options.defaultPolicy === 'allow', false)
 }
 
-/** The rules of several policies as one, each name once and with the level that counts, for people to read. */
+/** Merges several policies for display, with one rule per name at its effective level. */
 export function mergeRules(policies: readonly PolicyRules[]): PolicyRules {
   const named = NAMED_RESOURCES.flatMap((resource) =>
     merged(policies, resource).map(({ entry: { name, prefix, level }, intentions }) => {
@@ -37,7 +37,7 @@ function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarReso
   return scalars
 }
 
-/** Grants everything, ACLs included: for servers without ACLs and for what the server asks itself. */
+/** Grants everything, including ACL access. For servers with ACLs disabled and for the server's own requests. */
 export const manageAll = new Authorizer(new Map(), tablesOf([]), true, true)
 
 function levels(merges: readonly Merged[]): readonly TableEntry[] {
@@ -71,11 +71,11 @@ function tablesOf(policies: readonly PolicyRules[]): NamedTables {
 
 interface Merged {
   readonly entry: TableEntry
-  /** The level on intentions where no rule on the name sets it: reading follows from any right on the service. */
+  /** The level for intentions. If no rule for the name sets it, any access to the service implies read. */
   readonly intentions: Level
 }
 
-/** @param spelled - maps names that count as one to the same text */
+/** @param spelled - normalizes names, so that equivalent names are merged */
 function merged(policies: readonly PolicyRules[], resource: NamedResource, spelled = (name: string) => name): Merged[] {
   const byName = new Map<string, { entry: TableEntry; said: Level | undefined; follows: boolean }>()
   for (const rule of policies.flatMap((policy) => policy.named)) {

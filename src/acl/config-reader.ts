@@ -1,6 +1,6 @@
 /**
- * The opaque `Config` of an auth method → typed values. Keys match whatever their case; an unknown key is refused,
- * because a misspelt one would leave a check out.
+ * Reads typed values from an auth method's opaque `Config`. Keys are case-insensitive. An unknown key is rejected,
+ * because a misspelt key would silently disable a check.
  */
 import { type HanseError, parseDuration } from '#base'
 import { type ACLAuthMethod, certificatesFromPem } from '#codec'
@@ -13,11 +13,11 @@ export function configInvalid(problem: string): HanseError {
   return aclError('AUTH_METHOD_INVALID', { problem })
 }
 
-/** Reads the values of a config by key, and refuses those of the wrong type. */
+/** Reads config values by key, and rejects values of the wrong type. */
 export class ConfigReader {
   readonly #values = new Map<string, ConfigValue>()
 
-  /** @throws HanseError AUTH_METHOD_INVALID when a key is none of `known` */
+  /** @throws HanseError AUTH_METHOD_INVALID if a key is not in `known` */
   constructor(config: Config | null, known: readonly string[]) {
     for (const [key, value] of Object.entries(config ?? {})) {
       const name = known.find((candidate) => candidate.toLowerCase() === key.toLowerCase())
@@ -26,7 +26,7 @@ export class ConfigReader {
     }
   }
 
-  /** Returns a text, which is empty when not given. */
+  /** Returns a string, which is empty if unset. */
   text(key: string): string {
     const value = this.#values.get(key) ?? ''
     if (typeof value !== 'string') throw configInvalid(`Config.${key} should be a string`)
@@ -42,7 +42,7 @@ export class ConfigReader {
     })
   }
 
-  /** Certificates in PEM, as given; undefined when not given. */
+  /** Returns validated PEM certificates unchanged, or undefined if unset. */
   certificates(key: string): string | undefined {
     const pem = this.text(key)
     if (pem === '') return undefined
@@ -50,11 +50,11 @@ export class ConfigReader {
       certificatesFromPem(pem, key)
       return pem
     } catch {
-      throw configInvalid(`error parsing Config.${key}: it has no certificate in PEM that can be read`)
+      throw configInvalid(`error parsing Config.${key}: it contains no valid PEM certificate`)
     }
   }
 
-  /** Returns a map from text to text, such as that from claims to names of variables. */
+  /** Returns a map of strings, such as claim names to variable names. */
   mapping(key: string): ReadonlyMap<string, string> {
     const value = this.#values.get(key) ?? {}
     if (typeof value !== 'object' || isList(value) || value instanceof Uint8Array) {
@@ -68,7 +68,7 @@ export class ConfigReader {
     )
   }
 
-  /** Returns a duration in nanoseconds, which is also the unit of plain numbers; 0 when not given. */
+  /** Returns a duration in nanoseconds, or 0 if unset. A plain number is in nanoseconds. */
   duration(key: string): number {
     const value = this.#values.get(key) ?? 0
     const ns = typeof value === 'string' ? (value === '' ? 0 : parseDuration(value)) : Number(value)

@@ -1,7 +1,7 @@
 /**
- * Refusals of the access control lists. Texts that Consul's clients match on stay as they are, byte for byte.
+ * ACL errors. Messages that Consul's clients match on must stay identical, byte for byte.
  *
- * No message carries a secret: tokens are named by their accessor, bearer tokens not at all.
+ * No message contains a secret: tokens are identified by accessor ID, and bearer tokens are never included.
  */
 import { errorTable } from '#base'
 import { ANONYMOUS_ACCESSOR } from './builtin-ids.ts'
@@ -132,7 +132,6 @@ export const aclError = errorTable({
     status: 500,
     message: ({ method, reason }: { method: string; reason: string }) =>
       `Cannot check the bearer token with auth method "${method}": ${reason}`,
-    hint: () =>
-      'the servers of this datacenter must reach what the auth method names: Host, JWKSURL or OIDCDiscoveryURL',
+    hint: () => "this datacenter's servers must be able to reach the auth method's Host, JWKSURL or OIDCDiscoveryURL",
   },
 })

@@ -1,12 +1,12 @@
 /**
- * Test helpers: objects in memory as a writing transaction would show them, and recorded vectors.
+ * Test helpers: in-memory ACL objects that stand in for a write transaction, and recorded test vectors.
  */
 import { readFileSync } from 'node:fs'
 import { type ACLAuthMethod, type ACLBindingRule, ACLPolicy, ACLRole, type ACLToken } from '#codec'
 import type { LinkedObjects } from './resolve.ts'
 import type { StoredObjects } from './stored-objects.ts'
 
-/** Access control objects in maps, which tests fill and then hand to the checks. */
+/** ACL objects in maps, which tests populate and pass to the validation functions. */
 export class MemoryObjects implements StoredObjects, LinkedObjects {
   readonly policies = new Map<string, ACLPolicy>()
   readonly roles = new Map<string, ACLRole>()
@@ -25,7 +25,7 @@ export class MemoryObjects implements StoredObjects, LinkedObjects {
   policy = this.policyById
   role = this.roleById
 
-  /** Stores a policy, named as its ID. */
+  /** Stores a policy whose name equals its ID. */
   withPolicy(id: string, given: Partial<ACLPolicy> = {}): this {
     this.policies.set(id, ACLPolicy.of({ ID: id, Name: id, ...given }))
     return this

@@ -1,27 +1,27 @@
 /**
- * Content hashes of policies, roles and tokens: how a secondary sees that its copy is old.
+ * Content hashes of policies, roles and tokens, which a secondary uses to detect stale replicas.
  *
- * The parts and their order are those of recorded objects, so that a mixed federation does not rewrite what is equal.
- * Not in the hash: accessors, secrets, times and indexes.
+ * The hashed fields and their order match Consul's recorded objects, so that a mixed federation does not rewrite equal
+ * objects. Accessors, secrets, timestamps and indexes are not hashed.
  *
- * Source: docs/protocol/rpc.md §4 "Hash fields"; order of the parts found from test/vectors/http-acl.json.
+ * Source: docs/protocol/rpc.md §4 "Hash fields"; field order derived from test/vectors/http-acl.json.
  */
 import type { ACLPolicy, ACLRole, ACLToken } from '#codec'
 import { blake2b256 } from './blake2b.ts'
 
 type Identified = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
-/** Returns the hash of what a policy says, by which replication finds changed policies. */
+/** Hashes a policy's content, so that replication can detect changes. */
 export function policyHash(policy: Pick<ACLPolicy, 'Name' | 'Description' | 'Rules' | 'Datacenters'>): Buffer {
   return hash([policy.Name, policy.Description, policy.Rules, ...(policy.Datacenters ?? [])])
 }
 
-/** Returns the hash of what a role says and links to, by which replication finds changed roles. */
+/** Hashes a role's content and links, so that replication can detect changes. */
 export function roleHash(role: Identified & Pick<ACLRole, 'Name' | 'Description' | 'Policies'>): Buffer {
   return hash([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
 }
 
-/** Returns the hash of what a token says and links to, by which replication finds changed tokens. */
+/** Hashes a token's content and links, so that replication can detect changes. */
 export function tokenHash(token: Identified & Pick<ACLToken, 'Description' | 'Local' | 'Policies' | 'Roles'>): Buffer {
   const locality = token.Local ? 'local' : 'global'
   return hash([token.Description, locality, ...ids(token.Policies), ...ids(token.Roles), ...identityParts(token)])

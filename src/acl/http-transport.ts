@@ -1,8 +1,8 @@
 /**
- * One HTTP question to an identity provider: a Kubernetes API server, a JWKS or OIDC endpoint.
+ * HTTP requests to an identity provider: a Kubernetes API server, or a JWKS or OIDC endpoint.
  *
- * A function type, so that tests log in without a network. TLS is always verified, against the given authority or the
- * system's; redirects are not followed, since they would carry bearer tokens on.
+ * The transport is a function type, so that tests can log in without a network. TLS is always verified, against the
+ * given CA or the system trust store. Redirects are not followed, because they would forward bearer tokens.
  */
 import { request as httpRequest } from 'node:http'
 import { request as httpsRequest } from 'node:https'
@@ -10,16 +10,16 @@ import { codeOf } from '#base'
 
 export interface HttpQuestion {
   readonly method: 'GET' | 'POST'
-  /** The address, which begins with `https://`; an auth method may name one of this machine with `http://`. */
+  /** An `https://` URL. An auth method may also specify an `http://` URL on loopback. */
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
   readonly body?: string
-  /** The authorities that the provider's certificate may be signed by, as PEM text; without it, those of the system. */
+  /** PEM of the CAs to verify the provider's certificate against. Defaults to the system trust store. */
   readonly caPem?: string
   readonly signal?: AbortSignal
 }
 
-/** The provider's response, whatever its status is. */
+/** The provider's response, with any status. */
 export interface HttpAnswer {
   readonly status: number
   readonly body: string
@@ -28,13 +28,14 @@ export interface HttpAnswer {
 /**
  * Sends one request and returns the response.
  *
- * @throws Error with the network's message: refused, unreachable, certificate, too large, too slow
+ * @throws Error with the network error's message: connection refused, unreachable, bad certificate, response too large,
+ *   or timeout
  */
 export type HttpTransport = (question: HttpQuestion) => Promise<HttpAnswer>
 
-/** Longest answer that is read. */
+/** Maximum response size. */
 export const MAX_ANSWER_BYTES = 1024 * 1024
-/** Time for one question, connecting included. */
+/** Timeout for one request, including connecting. */
 export const QUESTION_TIMEOUT_MS = 10_000
 
 const ANOTHER_AUTHORITY = new Set([
@@ -45,18 +46,14 @@ const ANOTHER_AUTHORITY = new Set([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ])
 
-/**
- * Replaces Node's advice about an unknown authority, which names options of Node: what has to change is the auth
- * method.
- */
+/** Replaces Node's error for an unknown CA, which suggests Node options. The fix belongs in the auth method. */
 function plainly(error: Error, caPem: string | undefined): Error {
   if (!ANOTHER_AUTHORITY.has(codeOf(error) ?? '')) return error
-  const trusted =
-    caPem === undefined ? 'an authority that this system trusts' : 'the authority that the auth method names'
-  return new Error(`its certificate is not of ${trusted}`, { cause: error })
+  const trusted = caPem === undefined ? 'a CA that this system trusts' : "the auth method's CA"
+  return new Error(`its certificate is not signed by ${trusted}`, { cause: error })
 }
 
-/** Sends requests over the network; tests use other transports. */
+/** The real network transport. Tests use other transports. */
 export const httpsTransport: HttpTransport = (question) => {
   const limit = AbortSignal.timeout(QUESTION_TIMEOUT_MS)
   const signal = question.signal === undefined ? limit : AbortSignal.any([limit, question.signal])
@@ -69,7 +66,7 @@ export const httpsTransport: HttpTransport = (question) => {
       let size = 0
       response.on('data', (chunk: Buffer) => {
         size += chunk.length
-        if (size > MAX_ANSWER_BYTES) request.destroy(new Error(`the answer is longer than ${MAX_ANSWER_BYTES} bytes`))
+        if (size > MAX_ANSWER_BYTES) request.destroy(new Error(`the response is larger than ${MAX_ANSWER_BYTES} bytes`))
         else chunks.push(chunk)
       })
       response.on('end', () =>
@@ -78,7 +75,7 @@ export const httpsTransport: HttpTransport = (question) => {
       response.on('error', reject)
     })
     request.on('error', (error) => {
-      reject(limit.aborted ? new Error(`no answer within ${QUESTION_TIMEOUT_MS} ms`) : plainly(error, caPem))
+      reject(limit.aborted ? new Error(`no response within ${QUESTION_TIMEOUT_MS} ms`) : plainly(error, caPem))
     })
     request.end(question.body)
   })

@@ -1,5 +1,5 @@
 /**
- * Test helper: a real HTTPS server on loopback with a certificate of its own authority, and what it was asked.
+ * Test helper: a real HTTPS server on loopback, with its own CA, that records the requests it receives.
  */
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -19,7 +19,9 @@ export interface TestServer {
   close(): Promise<void>
 }
 
-/** Answers what `answer` says; an object is sent as JSON with status 200. */
+/**
+ * Starts a server that responds with the handler's result. An object is sent as JSON, and the default status is 200.
+ */
 export async function httpsServer(answer: (asked: Asked) => { status?: number; body: unknown }): Promise<TestServer> {
   const ca = createCertificateAuthority()
   const { certPem, keyPem } = createCertificate({

@@ -1,6 +1,6 @@
 /**
- * Identities → policies. A synthetic policy is never stored; its ID and name are made from its rules, so that equal ones
- * are one.
+ * Converts service identities, node identities and templated policies to synthetic policies. A synthetic policy is
+ * never stored. Its ID and name are derived from its rules, so equal policies are deduplicated.
  *
  * Source: test/vectors/identities.json.
  */
@@ -8,14 +8,14 @@ import { type ACLNodeIdentity, ACLPolicy, type ACLRole, type ACLServiceIdentity,
 import { policyHash } from './hashes.ts'
 import { NODE_TEMPLATE, renderTemplate, SERVICE_TEMPLATE } from './templated-policies.ts'
 
-/** Recorded IDs end with the state of an empty FNV-1a hash: its offset basis, 128 bits. */
+/** The IDs in the test vectors end with the 128-bit FNV-1a offset basis, which is the hash of empty input. */
 const ID_SUFFIX = '6c62272e07bb014262b821756295c58d'
 
 export function serviceIdentityPolicy(identity: ACLServiceIdentity): ACLPolicy {
   return syntheticPolicy(SERVICE_TEMPLATE, identity.ServiceName, identity.Datacenters)
 }
 
-/** In force in the node's datacenter only. */
+/** Returns a node identity's policy, which applies only in the node's datacenter. */
 export function nodeIdentityPolicy(identity: ACLNodeIdentity): ACLPolicy {
   return syntheticPolicy(NODE_TEMPLATE, identity.NodeName, [identity.Datacenter])
 }
@@ -24,7 +24,7 @@ export function templatedPolicyPolicy(templated: ACLTemplatedPolicy): ACLPolicy 
   return syntheticPolicy(templated.TemplateName, templated.TemplateVariables?.Name ?? '', templated.Datacenters)
 }
 
-/** The policy that a template makes of a name; also what a preview answers. */
+/** Renders a template for a name as a synthetic policy. The preview endpoint returns this too. */
 export function syntheticPolicy(template: string, name: string, datacenters: readonly string[] | null): ACLPolicy {
   const rules = renderTemplate(template, name)
   const id = `${Buffer.from(rules, 'utf8').toString('hex')}${ID_SUFFIX}`
@@ -40,7 +40,7 @@ export function syntheticPolicy(template: string, name: string, datacenters: rea
 
 type Holder = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
-/** The synthetic policies of a token and its roles, each name once: services, nodes, templates. */
+/** Returns the deduplicated synthetic policies of a token and its roles, in the order services, nodes, templates. */
 export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
   const services = widest(
     holders.flatMap((holder) => holder.ServiceIdentities ?? []),
@@ -58,7 +58,7 @@ export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
   ]
 }
 
-/** Equal ones become one that is in force wherever any of them is; no datacenters: everywhere. */
+/** Merges duplicates into one that applies in the union of their datacenters. No datacenters means all. */
 function widest<T extends { readonly Datacenters: readonly string[] | null }>(
   all: readonly T[],
   key: (one: T) => string,

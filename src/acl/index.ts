@@ -1,5 +1,5 @@
 /**
- * acl/: who may do what. Rules, the authorizer, identities, checks of ACL objects, logins. No store, no routing.
+ * Access control lists: rules, the authorizer, identities, validation of ACL objects, and login. No storage or routing.
  */
 export { type AuthMethod, authMethod, identityShape, prepareAuthMethod, withoutMethodSecrets } from './auth-methods.ts'
 export type { Access, Authorizer, DefaultPolicy, Reach } from './authorizer.ts'

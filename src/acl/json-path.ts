@@ -1,9 +1,9 @@
 /**
- * Values deep inside JSON of unknown shape: answers of identity providers, claims of tokens.
+ * Safe access to nested values in untrusted JSON, such as identity provider responses and JWT claims.
  */
 import { type JsonObject, type JsonValue, parseGoJson } from '#codec'
 
-/** A JSON text that should be an object; undefined when it is none. */
+/** Parses a JSON object. Returns undefined for anything else. */
 export function jsonObject(text: string): JsonObject | undefined {
   try {
     const value = parseGoJson(text)
@@ -13,7 +13,7 @@ export function jsonObject(text: string): JsonObject | undefined {
   }
 }
 
-/** The value at a path of keys; undefined where there is none. */
+/** Returns the value at a path of keys, or undefined if there is none. */
 export function valueAt(value: JsonValue, path: readonly string[]): JsonValue | undefined {
   let at: JsonValue | undefined = value
   for (const key of path) {
@@ -23,7 +23,7 @@ export function valueAt(value: JsonValue, path: readonly string[]): JsonValue | 
   return at
 }
 
-/** The text at a path; empty where there is none. */
+/** Returns the string at a path, or an empty string if there is none. */
 export function textAt(value: JsonValue, path: readonly string[]): string {
   const found = valueAt(value, path)
   return typeof found === 'string' ? found : ''

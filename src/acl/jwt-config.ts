@@ -1,5 +1,5 @@
 /**
- * The config of auth method `jwt`, checked when it is written and again when it is used.
+ * The configuration of the `jwt` auth method, validated on write and again on use.
  *
  * Source: docs/protocol/federation.md §11; the public reference of the jwt auth method.
  */
@@ -9,7 +9,7 @@ import type { IdentityShape } from './bindings.ts'
 import { ConfigReader, configInvalid } from './config-reader.ts'
 import { type KeyPlace, publicKeyOf } from './jwt-keys.ts'
 
-/** Signature algorithms with public keys; never `none`, never one with a shared secret. */
+/** Only public-key signature algorithms are supported, never `none` or a shared-secret algorithm. */
 export const SIGNATURE_ALGORITHMS = [
   'RS256',
   'RS384',
@@ -23,15 +23,15 @@ export const SIGNATURE_ALGORITHMS = [
   'EdDSA',
 ] as const
 
-/** Most `JWTValidationPubKeys`. */
+/** Maximum number of `JWTValidationPubKeys`. */
 export const MAX_CONFIG_KEYS = 64
 
 export interface JwtConfig {
   readonly keys: KeyPlace
   readonly algorithms: readonly string[]
-  /** The issuer that tokens must name; when it is empty, the discovered issuer, or any issuer without discovery. */
+  /** The required issuer. If empty, the discovered issuer is required, or any issuer is accepted without discovery. */
   readonly boundIssuer: string
-  /** The audiences of which a token must name one; when there are none, any audience will do. */
+  /** A token must have one of these audiences. If the list is empty, a token must have no audience. */
   readonly boundAudiences: readonly string[]
   /** Maps a claim, or a JSON pointer to one, to the <x> of the variable `value.<x>`. */
   readonly claims: ReadonlyMap<string, string>
@@ -40,14 +40,14 @@ export interface JwtConfig {
   readonly leeways: Leeways
 }
 
-/** How much later or earlier than its times say a token is still taken, in milliseconds. */
+/** Tolerances for a token's time claims, in milliseconds. */
 export interface Leeways {
-  /** How long a token without `exp` is good after its other time. */
+  /** How long a token without `exp` is valid after its `nbf` or `iat`. */
   readonly withoutExpirationMs: number
-  /** On top of the clock skew, where the config asks for it. */
+  /** Added to the clock skew tolerance, if configured. */
   readonly expirationMs: number
   readonly notBeforeMs: number
-  /** How far the issuer's clock may be off. */
+  /** The tolerated clock skew of the issuer. */
   readonly skewMs: number
 }
 
@@ -67,7 +67,7 @@ const KEYS = [
   'ClockSkewLeeway',
 ]
 
-/** Reads and checks the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
+/** Parses and validates the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function jwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
   const reader = new ConfigReader(config, KEYS)
   const keys = keyPlace(reader)
@@ -83,8 +83,8 @@ export function jwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
 }
 
 /**
- * What selectors and names of a method's binding rules may refer to. A claim that a token does not have is no key of
- * `value`, so that a selector may ask for it: `"nomad_service" in value`.
+ * Returns the fields and variables that the method's binding rules may use. A missing claim is absent from `value`, so
+ * that a selector can test for it: `"nomad_service" in value`.
  */
 export function jwtShape({ claims }: Pick<JwtConfig, 'claims'>): IdentityShape {
   return {
@@ -122,7 +122,7 @@ function keyPlace(reader: ConfigReader): KeyPlace {
   return { type: 'keys', keys }
 }
 
-/** Returns whether a URL stays on this machine, where no TLS is needed: there Nomad serves its keys by default. */
+/** Whether a URL is plain HTTP on loopback, which needs no TLS. Nomad serves its keys that way by default. */
 function isLocalHttp(url: string): boolean {
   if (!URL.canParse(url)) return false
   const { protocol, hostname } = new URL(url)
@@ -134,7 +134,10 @@ function secureUrl(key: string, url: string): string {
   throw configInvalid(`Config.${key} should be a URL that begins with https://`)
 }
 
-/** A key given here fits only its own algorithms; one that is fetched could be of any kind, so RS256 is the default. */
+/**
+ * A configured key works only with its own algorithms, so all are allowed by default. A fetched key could be of any
+ * type, so the default is RS256.
+ */
 function algorithms(reader: ConfigReader, keys: KeyPlace): readonly string[] {
   const wanted = reader.texts('JWTSupportedAlgs')
   const known: readonly string[] = SIGNATURE_ALGORITHMS
@@ -150,7 +153,7 @@ function mappings(reader: ConfigReader, key: string): ReadonlyMap<string, string
   const mapping = reader.mapping(key)
   const names = [...mapping.values()]
   const bad = names.find((name) => !VARIABLE_NAME.test(name))
-  if (bad !== undefined) throw configInvalid(`Config.${key} has a name that cannot be a variable: "${bad}"`)
+  if (bad !== undefined) throw configInvalid(`Config.${key} has an invalid variable name: "${bad}"`)
   const twice = names.find((name, index) => names.indexOf(name) !== index)
   if (twice !== undefined) throw configInvalid(`Config.${key} contains multiple mappings for key "${twice}"`)
   return mapping
@@ -160,7 +163,7 @@ const NS_PER_MS = 1e6
 const LEEWAY_DEFAULT_MS = 150_000
 const SKEW_DEFAULT_MS = 60_000
 
-/** A leeway of 0 stands for the default, a negative one for none. */
+/** A leeway of 0 selects the default, and a negative value disables it. */
 function leeways(reader: ConfigReader): Leeways {
   const of = (key: string, defaultMs: number) => {
     const ns = reader.duration(key)

@@ -1,8 +1,8 @@
 /**
- * Public keys that JWTs are verified with: from a config, from a JWK set at an address, or from an issuer's discovery.
+ * Public keys for verifying JWTs: from the config, from a JWKS URL, or through OIDC discovery.
  *
- * Fetched keys are kept for a while. A token that none of them fits makes one new fetch, so that a provider's rotation
- * is seen at once, but at most one in `KEYS_REFETCH_MS`, since anyone can send a token. Concurrent logins share one
+ * Fetched keys are cached. A token that matches none of them triggers a refetch, so that key rotation is picked up
+ * immediately, but at most once per `KEYS_REFETCH_MS`, because anyone can send a token. Concurrent logins share one
  * fetch. Failed fetches back off, and the cached keys stay valid for up to `KEYS_STALE_MS`.
  *
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
@@ -13,34 +13,37 @@ import type { JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
 import { jsonObject, textAt, valueAt } from './json-path.ts'
 
-/** A public key, with what its issuer says about its use. */
+/** A public key with its JWK metadata. */
 export interface VerificationKey {
   readonly kid: string | undefined
-  /** The signature algorithm that the key is for; undefined where it does not say. */
+  /** The key's signature algorithm, or undefined if unspecified. */
   readonly algorithm: string | undefined
   readonly key: KeyObject
 }
 
-/** Where the keys of an auth method are. */
+/** The source of an auth method's keys. */
 export type KeyPlace =
   | { readonly type: 'keys'; readonly keys: readonly VerificationKey[] }
-  /** A JWK set by its address, or an issuer whose discovery document names it. */
+  /** A JWKS URL, or an issuer whose discovery document contains that URL. */
   | { readonly type: 'jwks' | 'discovery'; readonly url: string; readonly caPem: string | undefined }
 
-/** How long fetched keys are used before they are fetched again. */
+/** How long fetched keys are cached. */
 export const KEYS_KEPT_MS = 5 * 60_000
-/** How long fetched keys are used while the provider fails. Bounded, because it may have withdrawn one. */
+/** How long cached keys are used while the provider is failing. Bounded, because it may have revoked a key. */
 export const KEYS_STALE_MS = 60 * 60_000
 /** Backoff after failed fetches. */
 export const KEYS_RETRY: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
-/** Shortest time between a successful fetch and the next one. */
+/** Minimum time between a successful fetch and the next one. */
 export const KEYS_REFETCH_MS = 10_000
-/** Most keys of a set that are looked at. */
+/** Maximum number of keys read from a JWK set. */
 export const MAX_SET_KEYS = 128
 
 const KEY_TYPES: readonly (string | undefined)[] = ['rsa', 'rsa-pss', 'ec', 'ed25519']
 
-/** A public key or certificate in PEM; undefined when it is none, or of no kind that signs JWTs, or a private key. */
+/**
+ * Parses a PEM public key or certificate. Returns undefined for invalid input, an unsupported key type, or a private
+ * key.
+ */
 export function publicKeyOf(pem: string): KeyObject | undefined {
   if (pem.includes('PRIVATE KEY')) return undefined
   try {
@@ -51,7 +54,7 @@ export function publicKeyOf(pem: string): KeyObject | undefined {
   }
 }
 
-/** The keys of a JWK set that can verify; others (encryption, shared secrets, unknown kinds) are passed over. */
+/** Returns the verification keys of a JWK set. Encryption keys, shared secrets and unknown types are skipped. */
 export function keysOfSet(text: string): VerificationKey[] | undefined {
   const set = jsonObject(text)
   const list = set === undefined ? undefined : valueAt(set, ['keys'])
@@ -59,7 +62,7 @@ export function keysOfSet(text: string): VerificationKey[] | undefined {
   return list.slice(0, MAX_SET_KEYS).flatMap((jwk) => keyOfJwk(jwk) ?? [])
 }
 
-/** Public members only: a set that shows a private key is used as if it did not. */
+/** Only the public members are read, so any private key material in a set is ignored. */
 const PUBLIC_MEMBERS = ['kty', 'crv', 'x', 'y', 'n', 'e'] as const
 
 function keyOfJwk(jwk: JsonValue): VerificationKey | undefined {
@@ -77,7 +80,7 @@ function keyOfJwk(jwk: JsonValue): VerificationKey | undefined {
 /** The keys of an auth method. */
 export interface KeySet {
   readonly keys: readonly VerificationKey[]
-  /** The issuer that the discovery document names; undefined without discovery. */
+  /** The issuer from the discovery document, or undefined without discovery. */
   readonly issuer: string | undefined
 }
 
@@ -113,7 +116,7 @@ export class KeySource {
   }
 
   /**
-   * Returns keys that are newer than those that failed to verify a token; undefined where it is too early to fetch again.
+   * Returns newer keys than those that failed to verify a token, or undefined if it is too early to refetch.
    *
    * @throws Error when keys cannot be fetched
    */
@@ -144,7 +147,7 @@ export class KeySource {
       const { jwksUrl, issuer } =
         type === 'jwks' ? { jwksUrl: url, issuer: undefined } : await this.#discover(url, caPem)
       const keys = keysOfSet(await this.#get(jwksUrl, caPem))
-      if (keys === undefined) throw new Error(`"${jwksUrl}" answered with something that is no JWK set`)
+      if (keys === undefined) throw new Error(`"${jwksUrl}" did not return a JWK set`)
       this.#cached = { atMs: this.#clock.nowMs(), set: { keys, issuer } }
       this.#failure = undefined
       return this.#cached.set
@@ -158,11 +161,12 @@ export class KeySource {
   async #discover(url: string, caPem: string | undefined): Promise<{ jwksUrl: string; issuer: string }> {
     const base = url.replace(/\/+$/, '')
     const document = jsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
-    if (document === undefined) throw new Error(`"${url}" answered with something that is no discovery document`)
+    if (document === undefined) throw new Error(`"${url}" did not return a discovery document`)
     const issuer = textAt(document, ['issuer'])
-    if (issuer.replace(/\/+$/, '') !== base) throw new Error(`"${url}" names another issuer: "${issuer}"`)
+    if (issuer.replace(/\/+$/, '') !== base) throw new Error(`"${url}" specifies a different issuer: "${issuer}"`)
     const jwksUrl = textAt(document, ['jwks_uri'])
-    if (!jwksUrl.startsWith('https://')) throw new Error(`"${url}" names no jwks_uri that begins with https://`)
+    if (!jwksUrl.startsWith('https://'))
+      throw new Error(`"${url}" does not specify a jwks_uri that begins with https://`)
     return { jwksUrl, issuer }
   }
 
@@ -170,7 +174,7 @@ export class KeySource {
     const headers = { Accept: 'application/json', 'User-Agent': `hanse/${HANSE_VERSION}` }
     const ca = caPem === undefined ? {} : { caPem }
     const { status, body } = await this.#transport({ method: 'GET', url, headers, ...ca })
-    if (status !== 200) throw new Error(`"${url}" answered with status ${status}`)
+    if (status !== 200) throw new Error(`"${url}" returned status ${status}`)
     return body
   }
 }

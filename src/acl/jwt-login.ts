@@ -1,7 +1,8 @@
 /**
- * Auth method `jwt`: a token signed by an identity provider, checked with its public keys.
+ * Login through the `jwt` auth method: verifies a token from an identity provider with the provider's public keys.
  *
- * The signature first, then who it is from, for whom and when; only then are claims copied. jose does the cryptography.
+ * The signature is verified first, then the issuer, audience and validity period. Only then are claims mapped. jose
+ * does the cryptography.
  *
  * Source: docs/protocol/federation.md §11; RFC 7519; the public reference of the jwt auth method.
  */
@@ -15,10 +16,10 @@ import type { JwtConfig, Leeways } from './jwt-config.ts'
 import type { KeySource, VerificationKey } from './jwt-keys.ts'
 
 /**
- * Verifies a JWT and returns who its bearer is.
+ * Verifies a JWT and returns its bearer's identity.
  *
- * @param method - the auth method's name, for refusals
- * @throws HanseError LOGIN_REFUSED when the token is not good, LOGIN_UNAVAILABLE when keys cannot be fetched
+ * @param method - the auth method's name, for error messages
+ * @throws HanseError LOGIN_REFUSED if the token is invalid, LOGIN_UNAVAILABLE if keys cannot be fetched
  */
 export async function jwtLogin(
   method: string,
@@ -30,7 +31,7 @@ export async function jwtLogin(
   const { claims, issuer } = await verifiedClaims(method, config, bearerToken, keys)
   // OpenID Connect Core §3.1.3.7: the tenants of one provider may share their signing keys.
   if (config.boundIssuer === '' && issuer !== undefined && claims['iss'] !== issuer) {
-    throw refused(method, 'its issuer (iss) is not the one that the discovery document names')
+    throw refused(method, 'its issuer (iss) does not match the discovery document')
   }
   const problem = claimsProblem(claims, config, wallMs)
   if (problem !== undefined) throw refused(method, problem)
@@ -54,7 +55,7 @@ async function verifiedClaims(
   const verified = newer ? await verifyWith(newer.keys, header, bearerToken) : withKnown
   if (verified === undefined) throw refused(method, 'no known key successfully validated the token signature')
   const claims = jsonObject(verified)
-  if (claims === undefined) throw refused(method, 'its payload is no JSON object')
+  if (claims === undefined) throw refused(method, 'its payload is not a JSON object')
   return { claims, issuer: (newer ?? known).issuer }
 }
 
@@ -73,7 +74,7 @@ function headerOf(bearerToken: string): Header | undefined {
   }
 }
 
-/** The payload, once a key fits; a key that names another `kid` or algorithm is not tried. */
+/** Returns the payload if one of the keys verifies the token. Keys with a different `kid` or algorithm are skipped. */
 async function verifyWith(
   keys: readonly VerificationKey[],
   { algorithm, kid }: Header,
@@ -86,7 +87,7 @@ async function verifyWith(
       const { payload } = await compactVerify(bearerToken, candidate.key, { algorithms: [algorithm] })
       return Buffer.from(payload).toString('utf8')
     } catch {
-      // The next key may fit; if none does, the token is refused.
+      // Try the next key. If none verifies it, the token is rejected.
     }
   }
   return undefined
@@ -100,21 +101,21 @@ async function fetched<T>(method: string, fetch: () => Promise<T>): Promise<T> {
   }
 }
 
-/** What is wrong with a verified token; undefined when nothing is. */
+/** Validates the claims of a verified token. Returns the problem, or undefined if they are valid. */
 export function claimsProblem(
   claims: JsonObject,
   config: Pick<JwtConfig, 'boundIssuer' | 'boundAudiences' | 'leeways'>,
   wallMs: number,
 ): string | undefined {
   const { boundIssuer, boundAudiences, leeways } = config
-  if (boundIssuer !== '' && claims['iss'] !== boundIssuer) return 'its issuer (iss) is not the bound one'
+  if (boundIssuer !== '' && claims['iss'] !== boundIssuer) return 'its issuer (iss) does not match Config.BoundIssuer'
   const audiences = listOf(claims['aud'] ?? null)
-  // RFC 7519 §4.1.3: a token that names whom it is for is not for anybody else.
+  // RFC 7519 §4.1.3: a token with an audience must be rejected by any other recipient.
   if (boundAudiences.length === 0 && audiences.length > 0) {
-    return 'it has an audience (aud), and the auth method is bound to none: set Config.BoundAudiences'
+    return 'it has an audience (aud), but the auth method has none: set Config.BoundAudiences'
   }
   if (boundAudiences.length > 0 && !audiences.some((audience) => boundAudiences.includes(audience))) {
-    return 'its audience (aud) is none of the bound ones'
+    return 'its audience (aud) is not in Config.BoundAudiences'
   }
   return timesProblem(claims, leeways, wallMs)
 }
@@ -125,12 +126,12 @@ function timesProblem(claims: JsonObject, leeways: Leeways, wallMs: number): str
   const times: (number | undefined)[] = []
   for (const name of ['exp', 'nbf', 'iat']) {
     const value = claims[name] ?? null
-    if (value !== null && typeof value !== 'number') return `its time "${name}" is not a number`
+    if (value !== null && typeof value !== 'number') return `its "${name}" claim is not a number`
     times.push(value === null ? undefined : value * MS_PER_S)
   }
   const [expires, begins, issued] = times
   if (expires === undefined && begins === undefined && issued === undefined) {
-    return 'it has no time: one of exp, nbf and iat is needed'
+    return 'it has no time claim: one of exp, nbf and iat is required'
   }
   const notBefore = begins ?? issued ?? 0
   const end = expires ?? Math.max(begins ?? 0, issued ?? 0) + leeways.withoutExpirationMs
@@ -141,7 +142,7 @@ function timesProblem(claims: JsonObject, leeways: Leeways, wallMs: number): str
   return undefined
 }
 
-/** Claims → variables and lists, as the config maps them. A claim that is missing, or is no single value, is left out. */
+/** Maps claims to variables and lists as configured. A missing or non-scalar claim produces no variable. */
 export function identityOf(claims: JsonObject, config: Pick<JwtConfig, 'claims' | 'listClaims'>): LoginIdentity {
   const value: Record<string, string> = {}
   const variables = new Map<string, string>()
@@ -156,7 +157,7 @@ export function identityOf(claims: JsonObject, config: Pick<JwtConfig, 'claims' 
   return { selectable: { value, list }, variables }
 }
 
-/** Returns the claim that is named, as in `sub`, or that a JSON pointer leads to, as `/org/team` does (RFC 6901). */
+/** Looks up a claim by name (`sub`) or by JSON pointer (`/org/team`, RFC 6901). */
 function claimAt(claims: JsonObject, claim: string): JsonValue | undefined {
   if (!claim.startsWith('/')) return Object.hasOwn(claims, claim) ? claims[claim] : undefined
   const path = claim.slice(1).split('/')

@@ -1,8 +1,8 @@
 /**
- * Auth method `kubernetes`: a service account's JWT, checked by the API server that made it.
+ * Login through the `kubernetes` auth method: a service account JWT is verified by the API server that issued it.
  *
- * Two questions: a TokenReview (is this token good, and whose is it?), then the service account, whose annotation may name
- * the service it stands for. Both with the method's own service account.
+ * A login makes two requests with the method's own service account: a TokenReview to authenticate the token, then a
+ * read of the ServiceAccount, whose annotation may override the service name.
  *
  * Source: docs/protocol/federation.md §11; Kubernetes API, authentication.k8s.io/v1.
  */
@@ -15,10 +15,10 @@ import type { HttpAnswer, HttpQuestion, HttpTransport } from './http-transport.t
 import { jsonObject, textAt, valueAt } from './json-path.ts'
 
 export interface KubernetesConfig {
-  /** The API server's address, as `https://host:port` without a slash at its end. */
+  /** The API server's address, as `https://host:port` without a trailing slash. */
   readonly host: string
   readonly caPem: string
-  /** The token of a service account that may make TokenReviews and read service accounts. It is a secret. */
+  /** A secret: the token of a service account that may create TokenReviews and read service accounts. */
   readonly serviceAccountJwt: string
 }
 
@@ -30,17 +30,17 @@ const KEYS = [
   'ConsulNamespacePrefix',
   'ConsulNamespaceOverrides',
 ]
-/** Longest reason of a refusal that is passed on. */
+/** Maximum length of a Kubernetes error message that is passed on. */
 const MAX_REASON_CHARACTERS = 300
 const COMPACT_JWT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/
 
-/** Selectors and names may use these. */
+/** The fields and variables available to selectors and bind names. */
 export const KUBERNETES_SHAPE: IdentityShape = {
   fields: { serviceaccount: { namespace: 'string', name: 'string', uid: 'string' } },
   variables: ['serviceaccount.namespace', 'serviceaccount.name', 'serviceaccount.uid'],
 }
 
-/** Reads and checks the config of a kubernetes auth method. @throws HanseError AUTH_METHOD_INVALID */
+/** Parses and validates the config of a kubernetes auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function kubernetesConfig(config: ACLAuthMethod['Config']): KubernetesConfig {
   const reader = new ConfigReader(config, KEYS)
   const host = reader.text('Host')
@@ -60,10 +60,10 @@ const USERNAME = /^system:serviceaccount:([a-z0-9](?:[-a-z0-9]*[a-z0-9])?):([a-z
 const SERVICE_NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
 
 /**
- * Has a service account's JWT reviewed, and returns who its bearer is.
+ * Verifies a service account JWT with a TokenReview and returns its bearer's identity.
  *
- * @param method - the auth method's name, for refusals
- * @throws HanseError LOGIN_REFUSED when the token is not good, LOGIN_UNAVAILABLE when that cannot be found out
+ * @param method - the auth method's name, for error messages
+ * @throws HanseError LOGIN_REFUSED if the token is invalid, LOGIN_UNAVAILABLE if it cannot be verified
  */
 export async function kubernetesLogin(
   method: string,
@@ -97,7 +97,7 @@ export async function kubernetesLogin(
   return serviceAccountIdentity(namespace, annotation === '' ? name : annotation, uid)
 }
 
-/** The identity of a service account. @param serviceName - its name, or the one that its annotation gives */
+/** Builds the identity of a service account. @param serviceName - the account's name, or the name in its annotation */
 export function serviceAccountIdentity(namespace: string, serviceName: string, uid: string): LoginIdentity {
   return {
     selectable: { serviceaccount: { namespace, name: serviceName, uid } },
@@ -144,15 +144,15 @@ function reviewed(
 ): { namespace: string; name: string; uid: string } {
   if (valueAt(review, ['status', 'authenticated']) !== true) {
     const why = plain(textAt(review, ['status', 'error']).replaceAll(bearerToken, '…'))
-    throw refused(method, `Kubernetes does not know this service account token${why === '' ? '' : `: ${why}`}`)
+    throw refused(method, `Kubernetes did not authenticate this service account token${why === '' ? '' : `: ${why}`}`)
   }
   const match = USERNAME.exec(textAt(review, ['status', 'user', 'username']))
   const [, namespace, name] = match ?? []
-  if (namespace === undefined || name === undefined) throw refused(method, 'it is not of a service account')
+  if (namespace === undefined || name === undefined) throw refused(method, 'it is not a service account token')
   return { namespace, name, uid: textAt(review, ['status', 'user', 'uid']) }
 }
 
-/** What Kubernetes says, as a part of one line. */
+/** Sanitizes and truncates a Kubernetes message to fit on one line. */
 function plain(text: string): string {
   return text
     .replaceAll(/[\p{C}\s]+/gu, ' ')
@@ -162,20 +162,19 @@ function plain(text: string): string {
 
 function parsed(method: string, kind: string, answer: HttpAnswer): JsonObject {
   const body = jsonObject(answer.body)
-  if (body === undefined)
-    throw unavailable(method, `Kubernetes answered the ${kind} with something that is no JSON object`)
+  if (body === undefined) throw unavailable(method, `the Kubernetes ${kind} response is not a JSON object`)
   return body
 }
 
 const WHY_NOT: ReadonlyMap<number, string> = new Map([
-  [401, 'it does not know Config.ServiceAccountJWT, which may have ended or be of another cluster'],
-  [403, 'Config.ServiceAccountJWT has no right to it'],
-  [404, 'Config.Host is not the API server of a cluster'],
+  [401, 'Config.ServiceAccountJWT was not accepted; it may have expired or belong to another cluster'],
+  [403, 'Config.ServiceAccountJWT lacks the RBAC permission for this request'],
+  [404, 'Config.Host is not a Kubernetes API server'],
 ])
 
 function answered(method: string, kind: string, { status }: HttpAnswer): HanseError {
   const why = WHY_NOT.get(status)
-  return unavailable(method, `Kubernetes answered the ${kind} with status ${status}${why ? `: ${why}` : ''}`)
+  return unavailable(method, `the Kubernetes ${kind} request returned status ${status}${why ? `: ${why}` : ''}`)
 }
 
 function refused(method: string, reason: string): HanseError {

@@ -1,5 +1,5 @@
 /**
- * The token that a login makes, before it is stored.
+ * Builds the ACL token that a login creates.
  *
  * Source: docs/protocol/rpc.md §10 "Login"; test/vectors/rpc-cross-dc.json.
  */
@@ -13,11 +13,11 @@ import { timeText } from './prepare-token.ts'
 import type { StoredObjects } from './stored-objects.ts'
 
 const NS_PER_MS = 1e6
-/** Most entries in a login's meta, and the longest key or value, in characters. */
+/** Maximum number of entries in a login's meta, and maximum length of a key or value in characters. */
 export const MAX_LOGIN_META_ENTRIES = 64
 export const MAX_LOGIN_META_CHARACTERS = 512
 
-/** What a new token needs besides its links: IDs that are free, and the time in milliseconds since 1970. */
+/** Dependencies for creating a token: a source of unused IDs, and the time in Unix milliseconds. */
 export interface LoginTokenDependencies {
   readonly stored: Pick<StoredObjects, 'tokenByAccessor' | 'tokenBySecret'>
   readonly random: Random
@@ -25,10 +25,10 @@ export interface LoginTokenDependencies {
 }
 
 /**
- * Makes the token of a login.
+ * Builds the token for a login.
  *
- * @param meta - goes into the description, by which `kubernetes` finds the tokens of a pod
- * @returns a global token when the method says so, else one of this datacenter
+ * @param meta - included in the description, which `kubernetes` uses to find a pod's tokens
+ * @returns a global token if the method's TokenLocality is global, otherwise a local token
  * @throws HanseError LOGIN_INVALID
  */
 export function loginToken(
@@ -57,7 +57,7 @@ export function loginDescription(meta: Readonly<Record<string, string>> | null):
   return entries.length === 0 ? 'token created via login' : `token created via login: ${goJson(new Map(entries))}`
 }
 
-/** Refuses a login's meta that has too many or too long entries. @throws HanseError LOGIN_INVALID */
+/** Rejects login meta with too many or too long entries. @throws HanseError LOGIN_INVALID */
 export function checkLoginMeta(meta: Readonly<Record<string, string>> | null): void {
   const entries = Object.entries(meta ?? {})
   if (entries.length > MAX_LOGIN_META_ENTRIES) {

@@ -1,21 +1,22 @@
 /**
- * Whether a token would be allowed more without some of its policies, because they only take away what others grant.
+ * Detects privilege escalation through policy removal: a token can gain permissions when it loses a policy that
+ * restricts what its other policies grant.
  *
- * All names between two rules are treated alike. So it is enough to ask about each name that a rule has, and about one that begins
- * with it and that no rule has.
+ * All names between two rules behave the same. It is therefore enough to test each rule's name, plus one longer name
+ * with that prefix that no rule matches exactly.
  */
 import type { DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
 import { NAMED_RESOURCES, type PolicyRules, SCALAR_RESOURCES } from './rules.ts'
 
-/** No name of a rule goes on like this. */
+/** A suffix that no rule's name has. */
 const FURTHER = '\0'
 
 /**
- * Whether a token would be allowed anything more without some of its policies.
+ * Whether a token would gain any permission by losing some of its policies.
  *
- * @param lost - the rules of these policies
- * @param kept - the rules of all others that the token has
+ * @param lost - the rules of the policies to be removed
+ * @param kept - the rules of the token's remaining policies
  */
 export function allowsMoreWithout(
   lost: readonly PolicyRules[],

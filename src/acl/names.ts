@@ -1,7 +1,7 @@
 /**
- * Which names ACL objects may have.
+ * Validates the names of ACL objects.
  *
- * Source: the public ACL API reference; refusals as in test/vectors/http-acl.json.
+ * Source: the public ACL API reference; error messages as in test/vectors/http-acl.json.
  */
 
 const POLICY_NAME = /^[A-Za-z0-9\-_]+\/?[A-Za-z0-9\-_]*$/
@@ -12,7 +12,7 @@ const MAX_ROLE_NAME = 256
 const MAX_AUTH_METHOD_NAME = 128
 const MAX_IDENTITY_NAME = 256
 
-/** What is wrong with a policy's name; undefined when nothing is. */
+/** Returns the problem with a policy name, or undefined if it is valid. */
 export function policyNameProblem(name: string): string | undefined {
   if (name === '') return 'no Name is set'
   if (!POLICY_NAME.test(name)) {
@@ -29,7 +29,7 @@ export function authMethodNameProblem(name: string): string | undefined {
   return objectNameProblem(name, MAX_AUTH_METHOD_NAME)
 }
 
-/** Names of service and node identities become names in rules and in certificates. */
+/** Whether a service or node identity name is valid. These names end up in rules and certificates. */
 export function isIdentityName(name: string): boolean {
   return name.length <= MAX_IDENTITY_NAME && IDENTITY_NAME.test(name)
 }

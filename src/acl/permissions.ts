@@ -1,5 +1,5 @@
 /**
- * Refusing: an authorizer's no → the text that Consul's clients know.
+ * Builds permission-denied errors with the messages that Consul's clients expect.
  *
  * Source: test/vectors/http-acl.json.
  */
@@ -7,18 +7,18 @@ import type { HanseError } from '#base'
 import { aclError } from './errors.ts'
 
 /**
- * The refusal of one permission.
+ * Creates the error for a missing permission.
  *
- * @param accessor - of the caller's token; the anonymous one has a text of its own
- * @param permission - `key:write`
- * @param resource - the name that was asked for; empty where a permission has none
+ * @param accessor - the accessor ID of the caller's token; the anonymous token has its own message
+ * @param permission - for example `key:write`
+ * @param resource - the requested name, or empty for a resource without names
  */
 export function permissionDenied(accessor: string, permission: string, resource = ''): HanseError {
   return aclError('PERMISSION_DENIED', { accessor, permission, resource })
 }
 
 /**
- * Lets an allowed caller pass.
+ * Throws a permission-denied error unless `allowed`.
  *
  * @example
  * requirePermission(caller.accessor, caller.authorizer.keyWrite(key), 'key:write', key)

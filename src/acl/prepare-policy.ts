@@ -1,5 +1,5 @@
 /**
- * A policy or role that someone writes → what is stored, or why not.
+ * Validates and normalizes submitted policies and roles for storage.
  *
  * Source: test/vectors/http-acl.json "acl policy", "acl role".
  */
@@ -14,9 +14,9 @@ import { parseRules } from './rules.ts'
 import { resolveLinks, type StoredObjects } from './stored-objects.ts'
 
 /**
- * Checks a policy that someone writes, and returns what is stored.
+ * Validates a submitted policy and returns the record to store.
  *
- * @param given - an empty ID makes a new policy, any other changes that one
+ * @param given - creates a policy if its ID is empty, and otherwise updates that policy
  * @throws HanseError ACL_UPDATE_NOT_FOUND, POLICY_INVALID, BUILTIN_IMMUTABLE, RULES_SYNTAX, RULES_INVALID
  */
 export function preparePolicy(given: ACLPolicy, stored: StoredObjects, random: Random): ACLPolicy {
@@ -36,14 +36,14 @@ export function preparePolicy(given: ACLPolicy, stored: StoredObjects, random: R
   return { ...policy, Hash: policyHash(policy) }
 }
 
-/** Refuses to delete a builtin policy. @throws HanseError BUILTIN_IMMUTABLE */
+/** Rejects the deletion of a built-in policy. @throws HanseError BUILTIN_IMMUTABLE */
 export function checkPolicyDelete(id: string): void {
   const builtin = builtinPolicyById(id)
   if (builtin === undefined) return
   throw aclError('BUILTIN_IMMUTABLE', { text: `Delete operation not permitted on the builtin ${builtin.Name} policy` })
 }
 
-/** Descriptions of builtin policies may change; what they grant and what they are called may not. */
+/** Only the description of a built-in policy may change, not its rules, datacenters or name. */
 function checkBuiltin(given: ACLPolicy, before: ACLPolicy): void {
   const builtin = builtinPolicyById(before.ID)
   if (builtin === undefined) return
@@ -62,9 +62,9 @@ function checkBuiltin(given: ACLPolicy, before: ACLPolicy): void {
 }
 
 /**
- * Checks a role that someone writes, and returns what is stored.
+ * Validates a submitted role and returns the record to store.
  *
- * @param given - an empty ID makes a new role, any other changes that one
+ * @param given - creates a role if its ID is empty, and otherwise updates that role
  * @throws HanseError ACL_UPDATE_NOT_FOUND, ROLE_INVALID, LINK_UNKNOWN, IDENTITY_INVALID
  */
 export function prepareRole(given: ACLRole, stored: StoredObjects, random: Random): ACLRole {
@@ -96,7 +96,7 @@ function nameTaken(given: Named, holder: Named | undefined, kind: string): strin
     : `A ${kind} with Name "${given.Name}" already exists`
 }
 
-/** A new identifier that no object has. */
+/** Generates an unused UUID. */
 export function freshId(random: Random, taken: (id: string) => unknown): string {
   for (;;) {
     const id = uuid(random)

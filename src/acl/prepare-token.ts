@@ -1,5 +1,5 @@
 /**
- * A token that someone writes → what is stored, or why not.
+ * Validates and normalizes submitted ACL tokens for storage.
  *
  * Source: test/vectors/http-acl.json "acl token".
  */
@@ -15,27 +15,27 @@ import { resolveLinks, type StoredObjects } from './stored-objects.ts'
 
 const NS_PER_MS = 1e6
 
-/** How long a token may live, in nanoseconds. */
+/** The allowed range of a token's TTL, in nanoseconds. */
 export interface ExpirationBounds {
   readonly minTtlNs: number
   readonly maxTtlNs: number
 }
-/** The shortest and the longest lifetime of a token, as recorded: a minute, or centuries. */
+/** The minimum and maximum token lifetime, as in the test vectors: one minute, and about 292 years. */
 export const EXPIRATION_BOUNDS: ExpirationBounds = { minTtlNs: 60e9, maxTtlNs: 2 ** 63 }
 
-/** What a token that someone writes is checked against and completed with. */
+/** The context for validating and completing a submitted token. */
 export interface TokenDependencies {
   readonly stored: StoredObjects
   readonly random: Random
   /** Milliseconds since 1970. */
   readonly wallMs: number
   readonly bounds: ExpirationBounds
-  /** Whether this datacenter keeps tokens of its own: the primary, and a secondary that replicates tokens. */
+  /** Whether this datacenter supports local tokens: true in the primary, and in a secondary with token replication. */
   readonly localTokens: boolean
 }
 
 /**
- * A new token; the caller may choose its accessor and secret.
+ * Prepares a new token. The caller may choose its accessor and secret.
  *
  * @throws HanseError TOKEN_INVALID, TOKEN_EXPIRATION_INVALID, LINK_UNKNOWN, IDENTITY_INVALID, LOCAL_TOKENS_DISABLED
  */
@@ -59,7 +59,7 @@ export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies
 }
 
 /**
- * A changed token: fields that are not given are cleared, except those that never change.
+ * Prepares a token update. Omitted fields are cleared, except for immutable fields.
  *
  * @throws HanseError ACL_UPDATE_NOT_FOUND, TOKEN_CHANGE_REFUSED, LINK_UNKNOWN, IDENTITY_INVALID
  */
@@ -79,9 +79,9 @@ export function prepareChangedToken(
 }
 
 /**
- * A copy with the same rights and expiration, and an accessor and a secret of its own.
+ * Prepares a clone with the same permissions and expiration, and a new accessor and secret.
  *
- * @throws HanseError TOKEN_CHANGE_REFUSED for tokens made by login, whose copies would outlive a logout
+ * @throws HanseError TOKEN_CHANGE_REFUSED for a token created by a login, because its clones would outlive a logout
  */
 export function prepareClone(source: ACLToken, description: string, dependencies: TokenDependencies): ACLToken {
   if (source.AuthMethod !== '') {
@@ -104,9 +104,9 @@ export function prepareClone(source: ACLToken, description: string, dependencies
 }
 
 /**
- * Refuses to delete the anonymous token, or the token that the caller uses.
+ * Rejects the deletion of the anonymous token or of the caller's own token.
  *
- * @param caller - accessor of the token that asks
+ * @param caller - the accessor ID of the request's token
  * @throws HanseError BUILTIN_IMMUTABLE, TOKEN_CHANGE_REFUSED
  */
 export function checkTokenDelete(accessor: string, caller: string): void {
@@ -123,7 +123,7 @@ export function checkTokenDelete(accessor: string, caller: string): void {
 const UUID_CHARACTERS = 36
 
 /**
- * Refuses a secret for the bootstrap token that is no UUID; for an empty one a UUID is generated later.
+ * Rejects a bootstrap secret that is not a UUID. An empty secret is allowed, and one is generated later.
  *
  * @throws HanseError BOOTSTRAP_SECRET_INVALID
  */
@@ -133,7 +133,7 @@ export function checkBootstrapSecret(secret: string): void {
   throw aclError('BOOTSTRAP_SECRET_INVALID', { text })
 }
 
-/** RFC 3339 in UTC as Go prints it: no zeros at the end of the fraction. */
+/** Formats a time as RFC 3339 in UTC. Like Go, it omits trailing zeros in the fraction. */
 export function timeText(wallMs: number): string {
   return new Date(wallMs).toISOString().replace(/\.?0+Z$/, 'Z')
 }
@@ -189,7 +189,7 @@ function expirationTime(given: ACLToken, wallMs: number, bounds: ExpirationBound
   return ExpirationTime ?? timeText(endMs)
 }
 
-/** RFC 3339 has no years of more than four digits. */
+/** RFC 3339 years have at most four digits. */
 const LAST_WALL_MS = Date.UTC(9999, 11, 31)
 
 function expirationOutside(side: 'less' | 'more', boundNs: number, ttlNs: number) {

@@ -1,25 +1,28 @@
 /**
- * A token → everything that it grants, and where.
+ * Resolves a token to its effective policies and roles.
  *
- * Links to what has been deleted grant nothing. A policy with datacenters is in force only there, so the same token may
- * mean different things in two datacenters.
+ * Links to deleted objects grant nothing. A policy with a datacenter list applies only there, so one token can have
+ * different permissions in different datacenters.
  */
 import type { ACLLink, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import { identityPolicies } from './identities.ts'
 
-/** Where stored policies and roles are looked up. */
+/** Looks up stored policies and roles by ID. */
 export interface LinkedObjects {
   policy(id: string): ACLPolicy | undefined
   role(id: string): ACLRole | undefined
 }
 
-/** All policies of a token, those of its roles and identities included, each once and for every datacenter. */
+/**
+ * A token's roles and deduplicated policies, including those of its roles and identities, not yet filtered by
+ * datacenter.
+ */
 export interface ExpandedToken {
   readonly policies: readonly ACLPolicy[]
   readonly roles: readonly ACLRole[]
 }
 
-/** Follows the links of a token and its roles, and makes the policies of their identities. */
+/** Resolves the links of a token and its roles, and generates the policies of their identities. */
 export function expandToken(token: ACLToken, stored: LinkedObjects): ExpandedToken {
   const roles = linked(token.Roles, (id) => stored.role(id))
   const policyLinks = [token, ...roles].flatMap((holder) => holder.Policies ?? [])
@@ -27,14 +30,14 @@ export function expandToken(token: ACLToken, stored: LinkedObjects): ExpandedTok
   return { policies: [...policies, ...identityPolicies([token, ...roles])], roles }
 }
 
-/** Returns the policies that are in force in this datacenter. */
+/** Returns the policies that apply in this datacenter. */
 export function policiesInForce(policies: readonly ACLPolicy[], datacenter: string): ACLPolicy[] {
   return policies.filter(({ Datacenters }) => {
     return Datacenters === null || Datacenters.length === 0 || Datacenters.includes(datacenter)
   })
 }
 
-/** Links with today's names, without those to what has been deleted: what answers show. */
+/** Returns links for a response, with current names and without links to deleted objects. */
 export function currentLinks(
   links: readonly ACLLink[] | null,
   find: (id: string) => { readonly Name: string } | undefined,
@@ -47,12 +50,12 @@ export function currentLinks(
   return current.length === 0 ? null : current
 }
 
-/** Whether a token has ended. */
+/** Whether a token has expired. */
 export function isExpired(token: Pick<ACLToken, 'ExpirationTime'>, wallMs: number): boolean {
   return token.ExpirationTime !== null && Date.parse(token.ExpirationTime) <= wallMs
 }
 
-/** What answers show instead of a secret to those who may not see it. */
+/** The placeholder that responses show for a redacted secret. */
 export const HIDDEN_SECRET = '<hidden>'
 
 function linked<T>(links: readonly ACLLink[] | null, find: (id: string) => T | undefined): T[] {

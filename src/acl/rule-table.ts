@@ -1,15 +1,18 @@
 /**
- * Rules on names: which one counts for a name, and whether all below a prefix grant something.
+ * A lookup table for exact and prefix ACL rules: finds the rule for a name, and checks all rules under a prefix.
  *
- * An exact name beats every prefix, and the longest prefix wins. Names are sorted, and each prefix knows the longest
- * prefix that holds it, so that a check is one hash lookup and one binary search, whatever the number of rules.
+ * An exact match beats any prefix, and the longest prefix wins. Prefixes are sorted and each points to its longest
+ * enclosing prefix, so a check is one hash lookup and one binary search, regardless of the number of rules.
  */
 import type { Level } from './rules.ts'
 
-/** Where two policies of one token speak about the same name: deny before write before list before read. */
+/**
+ * Ascending precedence when two of a token's policies have a rule for the same name: deny wins, then write, list and
+ * read.
+ */
 const PRECEDENCE: readonly Level[] = ['read', 'list', 'write', 'deny']
 
-/** The one of two levels that counts. */
+/** Returns the level with the higher precedence. */
 export function stronger(left: Level | undefined, right: Level): Level {
   if (left === undefined) return right
   return PRECEDENCE.indexOf(right) > PRECEDENCE.indexOf(left) ? right : left
@@ -25,7 +28,7 @@ export interface TableEntry {
 /** The rules on the names of one resource, merged and sorted for fast checks. */
 export class RuleTable {
   readonly #exact = new Map<string, Level>()
-  /** Prefixes in order, their levels, and the index of the longest prefix that holds each (-1: none). */
+  /** Sorted prefixes, their levels, and the index of each one's longest enclosing prefix (-1 for none). */
   readonly #prefixes: readonly string[]
   readonly #levels: readonly Level[]
   readonly #holders: readonly number[]
@@ -42,7 +45,7 @@ export class RuleTable {
     this.#holders = holders(this.#prefixes)
   }
 
-  /** What counts for `name`; undefined when no rule speaks about it. */
+  /** Returns the effective level for `name`, or undefined if no rule matches. */
   level(name: string): Level | undefined {
     return this.#exact.get(name) ?? this.prefixLevel(name)
   }
@@ -56,13 +59,13 @@ export class RuleTable {
       if (at(this.#prefixes, middle, '') <= name) low = middle + 1
       else high = middle
     }
-    // Every prefix of `name` holds the greatest entry up to `name`, or is it.
+    // Every matching prefix is either the greatest entry not above `name`, or one of that entry's enclosing prefixes.
     let index = low - 1
     while (index >= 0 && !name.startsWith(at(this.#prefixes, index, ''))) index = at(this.#holders, index, -1)
     return index < 0 ? undefined : this.#levels[index]
   }
 
-  /** Whether every rule below `prefix` passes; what counts for `prefix` itself is the caller's question. */
+  /** Whether every rule under `prefix` passes. The caller must check the level of `prefix` itself. */
   everyBelow(prefix: string, passes: (level: Level) => boolean): boolean {
     for (const [name, level] of this.#exact) if (name.startsWith(prefix) && !passes(level)) return false
     return this.#prefixes.every((name, index) => !name.startsWith(prefix) || passes(at(this.#levels, index, 'deny')))

@@ -1,9 +1,9 @@
 /**
- * The rules of a policy: HCL or JSON text → typed rules.
+ * Parses an ACL policy's rules from HCL or JSON into typed rules.
  *
- * `acl = "write"` grants a resource that has no names; `key "a" {…}` and `key_prefix "a/" {…}` grant by exact name and by
- * prefix. Levels count in any case. Words that are no resource are skipped, as recorded: a policy may be written for a
- * newer server. `sentinel` and `identity` blocks are skipped too, whatever they say.
+ * `acl = "write"` applies to a resource without names. `key "a" {…}` and `key_prefix "a/" {…}` match by exact name and
+ * by prefix. Levels are case-insensitive. As in the test vectors, unknown resources are ignored, because a policy may
+ * be written for a newer server. `sentinel` and `identity` blocks are ignored too, whatever they contain.
  *
  * Source: test/vectors/http-acl.json "acl policy"; the public ACL rules reference.
  */
@@ -11,7 +11,7 @@ import { HanseError } from '#base'
 import { parseHcl } from '#codec'
 import { aclError } from './errors.ts'
 
-/** What a rule says. `list` is for keys only: listing as well as reading. */
+/** The access level of a rule. `list` applies only to keys, and includes read. */
 export type Level = 'deny' | 'read' | 'list' | 'write'
 
 export const SCALAR_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
@@ -25,13 +25,13 @@ export type NamedResource = (typeof NAMED_RESOURCES)[number]
 /** One rule on a name or a prefix. */
 export interface NamedRule {
   readonly resource: NamedResource
-  /** The whole name, or its beginning when `prefix`. */
+  /** The exact name, or a name prefix if `prefix` is set. */
   readonly name: string
   readonly prefix: boolean
   readonly policy: Level
-  /** The level for the intentions of a service; where it is missing, it follows from `policy`. */
+  /** The level for a service's intentions. If missing, it is derived from `policy`. */
   readonly intentions?: Level
-  /** Nothing follows for intentions: the level was not written in lower case. */
+  /** Set if the level was not written in lower case, in which case it implies no access to intentions. */
   readonly silentOnIntentions?: true
 }
 
@@ -41,7 +41,7 @@ export interface PolicyRules {
   readonly named: readonly NamedRule[]
 }
 
-/** Longest rules of one policy, in characters; the store's largest entry is 512 KB. */
+/** Maximum length of a policy's rules in characters. The store's largest entry is 512 KB. */
 export const MAX_RULES_CHARACTERS = 512 * 1024
 
 type RuleValue = ReturnType<typeof parseHcl>[string]
@@ -82,7 +82,7 @@ function parseText(text: string): RuleObject {
   }
 }
 
-/** `{name: body}`, or lists of them where a word or a name is repeated → each name with each of its bodies. */
+/** Flattens `{name: body}`, or lists of them for repeated keywords or names, into name and body pairs. */
 function blocks(resource: NamedResource, value: RuleValue): [name: string, body: RuleObject][] {
   const found: [string, RuleObject][] = []
   for (const holder of listed(value)) {
@@ -108,24 +108,24 @@ function namedRule(resource: NamedResource, name: string, prefix: boolean, body:
   const granted = levelOf(intentions, false)
   if (granted === undefined) {
     throw aclError('RULES_INVALID', {
-      text: `Invalid ${resource} intentions policy: "${intentions}" on "${name}": it is none of read, write, deny`,
+      text: `Invalid ${resource} intentions policy: "${intentions}" on "${name}": must be one of read, write, deny`,
     })
   }
   return { ...rule, intentions: granted }
 }
 
-/** The recorded text shows the parser's own structure; only that of keys is known. */
+/** Consul's message prints its internal rule struct, whose format is known from the test vectors only for keys. */
 function badPolicy(resource: NamedResource, name: string, policy: string): string {
   if (resource === 'key') {
     return `&acl.KeyRule{Prefix:${JSON.stringify(name)}, Policy:${JSON.stringify(policy)}, EnterpriseRule:acl.EnterpriseRule{}}`
   }
-  return `"${policy}" on "${name}": it is none of read, write, deny`
+  return `"${policy}" on "${name}": must be one of read, write, deny`
 }
 
 function scalarLevel(resource: ScalarResource, value: RuleValue): Level {
   const text = typeof value === 'string' ? value : JSON.stringify(value)
   const level = levelOf(text, false)
-  if (level === undefined) throw invalid(resource, `"${text}": it is none of read, write, deny`)
+  if (level === undefined) throw invalid(resource, `"${text}": must be one of read, write, deny`)
   return level
 }
 

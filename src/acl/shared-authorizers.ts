@@ -1,18 +1,18 @@
 /**
- * One authorizer per set of policies, so that tokens with equal rights share it, and answers made for one can be shared
- * by all of them: the object itself stands for the set.
+ * An LRU cache with one authorizer per policy set. Tokens with equal permissions share an authorizer, so its object
+ * identity can key cached responses for all of them.
  */
 import type { ACLPolicy } from '#codec'
 import type { Authorizer, DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
 import { type PolicyRules, parseRules } from './rules.ts'
 
-/** Compiled sets that are kept; the one that was used longest ago goes. */
+/** Maximum cached authorizers. The least recently used is evicted. */
 export const MAX_AUTHORIZERS = 4096
-/** Parsed policies that are kept. */
+/** Maximum cached parsed policies. */
 export const MAX_PARSED_POLICIES = 8192
 
-/** Keeps the authorizers that are in use, and the parsed rules of their policies. */
+/** Caches authorizers and the parsed rules of their policies. */
 export class AuthorizerCache {
   readonly #defaultPolicy: DefaultPolicy
   readonly #sets = new Map<string, Authorizer>()
@@ -23,15 +23,15 @@ export class AuthorizerCache {
   }
 
   /**
-   * The authorizer of policies that are in force here. Their order does not matter.
+   * Returns the authorizer for the policies that apply in this datacenter, in any order.
    *
-   * A policy whose rules cannot be parsed (written by another version) would grant too much if it were skipped: it may
-   * deny. So it is an error.
+   * A policy whose rules cannot be parsed (because another version wrote it) is an error. Skipping it could grant too
+   * much, because it may contain deny rules.
    *
    * @throws HanseError RULES_SYNTAX, RULES_INVALID
    */
   of(policies: readonly ACLPolicy[]): Authorizer {
-    // ModifyIndex too: a replicated hash is what the other datacenter says, and need not be that of the rules.
+    // Include ModifyIndex, because a replicated hash comes from another datacenter and may not match the rules.
     const keys = policies.map(({ ID, ModifyIndex, Hash, Rules }) => {
       return `${ID}:${ModifyIndex}:${Hash?.toString('base64') ?? Rules}`
     })

@@ -1,13 +1,13 @@
 /**
- * What a check of a new or changed object needs to know of those that exist.
+ * Lookups of existing ACL objects, needed to validate a new or updated object.
  *
- * Whoever writes gives the tables as the writing transaction sees them, so that check and write are atomic.
+ * The caller backs them with its write transaction, so that validation and write are atomic.
  */
 import type { HanseError } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLLink, ACLPolicy, ACLRole, ACLToken } from '#codec'
 import { aclError } from './errors.ts'
 
-/** Finds the access control objects that exist, by ID, name or secret. */
+/** Looks up existing ACL objects by ID, name or secret. */
 export interface StoredObjects {
   policyById(id: string): ACLPolicy | undefined
   policyByName(name: string): ACLPolicy | undefined
@@ -22,9 +22,9 @@ export interface StoredObjects {
 type Target = { readonly ID: string; readonly Name: string }
 
 /**
- * Completes links by ID or by name, each target once.
+ * Resolves links given by ID or name, and removes duplicates.
  *
- * @param unknownId - the refusal of an ID that no object has; tokens and roles word it differently
+ * @param unknownId - builds the error message for an unknown ID, which differs between tokens and roles
  * @throws HanseError LINK_UNKNOWN
  */
 export function resolveLinks(
@@ -50,7 +50,7 @@ function linkUnknown(text: string): HanseError {
 const ID_CHARACTERS = 36
 
 /**
- * Refuses an ID that cannot be one, as lookups by ID do.
+ * Rejects a malformed ID in a lookup.
  *
  * @param kind - `token`, `policy`, `role`, `binding rule`
  * @throws HanseError LOOKUP_ID_INVALID

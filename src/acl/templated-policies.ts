@@ -1,7 +1,7 @@
 /**
- * Templated policies: six builtin templates that make a policy from a name.
+ * Templated policies: six built-in templates that generate a policy from a name.
  *
- * Service and node identities are `builtin/service` and `builtin/node` under another name.
+ * Service and node identities are aliases for `builtin/service` and `builtin/node`.
  *
  * Source: test/vectors/http-acl.json "acl templated policies"; test/vectors/identities.json.
  */
@@ -9,7 +9,7 @@ import type { ACLTemplatedPolicy } from '#codec'
 import { aclError } from './errors.ts'
 import { isIdentityName } from './names.ts'
 
-/** A builtin template, as `/v1/acl/templated-policy/name/…` shows it. */
+/** A built-in template, as `/v1/acl/templated-policy/name/…` returns it. */
 export interface TemplatedPolicyDefinition {
   readonly TemplateName: string
   /** JSON schema of the variables; empty when there are none. */
@@ -20,7 +20,7 @@ export interface TemplatedPolicyDefinition {
 
 interface Builtin extends TemplatedPolicyDefinition {
   readonly id: string
-  /** What the template's name stands for, as refusals call it; undefined when the template takes no name. */
+  /** The term for the template's name variable in error messages. Undefined if the template takes no name. */
   readonly named: string | undefined
 }
 
@@ -127,7 +127,7 @@ export function templatedPolicy(name: string): TemplatedPolicyDefinition {
   throw aclError('TEMPLATED_POLICY_UNKNOWN', { text: `Invalid templated policy Name: ${name}` })
 }
 
-/** The rules that a template makes of a name that has been checked. */
+/** Renders a template's rules for an already validated name. */
 export function renderTemplate(templateName: string, name: string): string {
   const builtin = builtinOf(templateName)
   if (!builtin) throw unknownTemplate(templateName)
@@ -135,7 +135,7 @@ export function renderTemplate(templateName: string, name: string): string {
 }
 
 /**
- * Refuses a name that the template cannot take.
+ * Rejects a name that is invalid for the template.
  *
  * @throws HanseError TEMPLATED_POLICY_UNKNOWN, TEMPLATED_POLICY_INVALID
  */
@@ -154,9 +154,9 @@ function unknownTemplate(templateName: string) {
 }
 
 /**
- * Checks one templated policy of a token or role and completes its ID and name.
+ * Validates one templated policy of a token or role, and fills in its ID and name.
  *
- * @param holder - `token` or `role`, as refusals name it
+ * @param holder - `token` or `role`, for error messages
  * @throws HanseError IDENTITY_INVALID
  */
 export function checkTemplatedPolicy(given: ACLTemplatedPolicy, holder: string): ACLTemplatedPolicy {

@@ -1,26 +1,27 @@
 /**
- * One datagram to one address, and what is answered to it.
+ * Sends one UDP datagram and waits for the response.
  *
- * The runtime passes a failure to connect (no route, unknown host) to the callback of `connect()`, though its types do not
- * say so. To send after such a failure would throw where nobody catches it.
+ * Node passes a connect failure (no route, unknown host) to the callback of `connect()`, although its types do not
+ * declare that. Sending after such a failure would throw an uncaught exception.
  */
 import { createSocket } from 'node:dgram'
 import { isIPv6 } from 'node:net'
 import type { HostPort } from '#base'
 
-/** What is sent, and how long an answer is waited for. */
+/** The datagram to send, and how to wait for its response. */
 export interface UdpQuestion {
   readonly bytes: Uint8Array
-  /** Whether a datagram that arrives is the answer; without it any is. */
+  /** Whether a received datagram is the response. By default any datagram is. */
   readonly isAnswer?: (received: Buffer) => boolean
-  /** Ends the wait. */
+  /** Cancels the wait. */
   readonly signal: AbortSignal
 }
 
 /**
- * The first answer, or undefined when there is none until the signal is aborted. Only what comes from that address is heard.
+ * Returns the first response, or undefined if the signal is aborted first. Only datagrams from the target address are
+ * received.
  *
- * @throws the system's error where this machine has no way there, or the other one refuses
+ * @throws the system error if the address is unreachable or the port is closed
  */
 export async function askByUdp({ host, port }: HostPort, question: UdpQuestion): Promise<Buffer | undefined> {
   const { bytes, isAnswer = () => true, signal } = question
@@ -38,7 +39,7 @@ export async function askByUdp({ host, port }: HostPort, question: UdpQuestion):
     else if (!isOver) socket.send(bytes, fail)
   }
   signal.addEventListener('abort', giveUp)
-  // It stays to the end: a refusal may arrive after the answer.
+  // Never removed, because an ICMP error can arrive after the response.
   socket.on('error', fail)
   socket.on('message', (received) => {
     if (isAnswer(received)) resolve(received)

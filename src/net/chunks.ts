@@ -1,18 +1,19 @@
 /**
- * Collects bytes that come in pieces, so that a sender of single bytes costs bytes and not an object for each.
+ * Buffers for data that arrives in chunks. Small chunks are coalesced, so that a peer that sends single bytes does not
+ * cost one object per byte.
  */
 
-/** Neighbours that together stay below this are joined. */
+/** Adjacent chunks are coalesced if their total size is at most this. */
 export const JOIN_BELOW_BYTES = 4096
 
-/** Adds `chunk` at the end; copies only when it and the last piece are both small. */
+/** Appends `chunk`, copying only if both it and the last piece are small. */
 export function appendChunk(pieces: Buffer[], chunk: Buffer): void {
   const last = pieces.at(-1)
   if (last && last.length + chunk.length <= JOIN_BELOW_BYTES) pieces[pieces.length - 1] = Buffer.concat([last, chunk])
   else pieces.push(chunk)
 }
 
-/** One buffer that grows with what is added. What comes in one piece is not copied. */
+/** A growing buffer. Data that arrives in a single chunk is not copied. */
 export class CollectedBytes {
   #buffer: Buffer = Buffer.alloc(0)
   #length = 0

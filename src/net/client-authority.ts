@@ -1,26 +1,28 @@
 /**
- * Which authority signed the certificate that a client shows, where two are trusted on one port: the one that the servers
- * have their certificates of, and the mesh's.
+ * Determines which CA signed a client certificate, on a port that trusts both the servers' CA and the mesh CA.
  *
- * The runtime has verified the certificate, but does not say which root it leads to. The issuer's name tells: certificates
- * of the mesh are signed by one of its roots, or by an intermediate, whose name is empty. Every other authority has a name
- * (RFC 5280 §4.1.2.6), and can sign only under that in its own certificate.
+ * Node verifies the certificate but does not report which root it chains to, so the issuer name is used. Mesh
+ * certificates are signed by a mesh root or by an intermediate with an empty name. Every other CA has a name (RFC 5280
+ * §4.1.2.6) and can sign only under the name in its own certificate.
  */
 import { certificatesFromPem } from '#codec'
 
-/** The subject names of the mesh's root certificates, by which its certificates are told from those of servers. */
+/** The subject names of the mesh's root certificates, which distinguish mesh certificates from server certificates. */
 export type MeshRoots = ReadonlySet<string>
 
 const certificatesIn = (pem: string) => (pem.trim() === '' ? [] : certificatesFromPem(pem, 'CA'))
 
-/** Reads the names of the mesh's roots. @param serversCaPem - a root that is in here as well counts as the servers' own */
+/**
+ * Extracts the subject names of the mesh roots. @param serversCaPem - a root that also appears here counts as the
+ * servers' CA
+ */
 export function meshRootsIn(meshCaPem: string, serversCaPem: string): MeshRoots {
   const servers = certificatesIn(serversCaPem).map(({ subject }) => subject)
   const mesh = certificatesIn(meshCaPem).map(({ subject }) => subject)
   return new Set(mesh.filter((name) => !servers.includes(name)))
 }
 
-/** Whether a certificate that TLS has verified, and that has this issuer, was signed by the mesh's authority. */
+/** Whether a TLS-verified certificate with this issuer was signed by the mesh CA. */
 export function isOfMesh(issuer: string | undefined, roots: MeshRoots): boolean {
   return !issuer || roots.has(issuer)
 }

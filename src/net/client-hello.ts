@@ -1,18 +1,18 @@
 /**
- * Reads the first flight of a TLS client without taking part in it: the name it asks for (SNI) and the protocols it
- * offers (ALPN). That is all a gateway may know of a connection that it passes on.
+ * Parses a TLS ClientHello without terminating TLS, to get the server name (SNI) and the offered protocols (ALPN). That
+ * is all a gateway can see of a connection that it forwards.
  *
- * Pure and bounded: the bytes so far go in, "not complete yet" or the answer comes out. A hello may be split over TCP
- * segments and over TLS records.
+ * Pure and bounded: it takes the bytes received so far and returns either the result or "incomplete". A ClientHello may
+ * be split across TCP segments and TLS records.
  *
  * Source: RFC 8446 §4.1.2, §5.1; RFC 6066 §3 (server_name); RFC 7301 §3.1 (ALPN).
  */
 import { netError } from './errors.ts'
 
-/** Longest hello read, records and all. Real ones have 0.3 to 2 KiB. */
+/** Maximum size of a ClientHello, including record headers. Real ones are 0.3 to 2 KiB. */
 export const MAX_CLIENT_HELLO_BYTES = 16 * 1024
 
-/** Real hellos come in one record; some clients split them into a few. */
+/** A real ClientHello is usually one record, though some clients split it into a few. */
 const MAX_RECORDS = 64
 const RECORD_HEADER_BYTES = 5
 const HANDSHAKE_HEADER_BYTES = 4
@@ -20,7 +20,7 @@ const NO_BYTES = Buffer.alloc(0)
 const HOST_NAME = /^[\x21-\x7e]{1,255}$/
 const TYPE = { handshakeRecord: 22, clientHello: 1, serverName: 0, alpn: 16, hostName: 0 } as const
 
-/** What was read so far: `complete` is false while more bytes are needed. `sni` is in lower case. */
+/** The parse result. `complete` is false while more bytes are needed. `sni` is in lower case. */
 export type ClientHello =
   | { readonly complete: false }
   | { readonly complete: true; readonly sni: string | undefined; readonly alpn: readonly string[] }
@@ -30,14 +30,14 @@ function invalid(reason: string): never {
 }
 
 /**
- * Reads a client hello from the first bytes of a connection.
+ * Parses a ClientHello from the first bytes of a connection.
  *
- * @param bytes - all bytes so far, from the first on
- * @throws CLIENT_HELLO_INVALID when they can no longer become a client hello, or are more than 16 KiB
+ * @param bytes - all bytes received so far
+ * @throws CLIENT_HELLO_INVALID if they cannot be the start of a ClientHello, or exceed 16 KiB
  */
 export function parseClientHello(bytes: Buffer): ClientHello {
   const handshake = joinRecords(bytes)
-  if (handshake.length > 0 && handshake[0] !== TYPE.clientHello) invalid('the first message is no client hello')
+  if (handshake.length > 0 && handshake[0] !== TYPE.clientHello) invalid('the first message is not a ClientHello')
   if (handshake.length >= HANDSHAKE_HEADER_BYTES) {
     const length = handshake.readUIntBE(1, 3)
     if (length > MAX_CLIENT_HELLO_BYTES) invalid(`it announces ${length} bytes, the limit is ${MAX_CLIENT_HELLO_BYTES}`)
@@ -49,15 +49,15 @@ export function parseClientHello(bytes: Buffer): ClientHello {
 }
 
 /**
- * The handshake bytes inside the records that are there, the last one possibly cut. Records behind the hello are none
- * of our business and are not looked at.
+ * Concatenates the handshake bytes of the records received so far, the last of which may be incomplete. Records after
+ * the ClientHello are ignored.
  */
 function joinRecords(bytes: Buffer): Buffer {
   let handshake: Buffer = NO_BYTES
   let records = 0
   for (let at = 0; at < bytes.length; records++) {
     if (bytes[at] !== TYPE.handshakeRecord) invalid('it does not begin with a TLS handshake record')
-    if ((bytes[at + 1] ?? 3) !== 3) invalid('it is not of TLS version 1.x')
+    if ((bytes[at + 1] ?? 3) !== 3) invalid('its version is not TLS 1.x')
     if (records >= MAX_RECORDS) invalid(`it is split over more than ${MAX_RECORDS} records`)
     if (at + RECORD_HEADER_BYTES > bytes.length) break
     const length = bytes.readUInt16BE(at + 3)
@@ -75,7 +75,7 @@ function helloComplete(handshake: Buffer): boolean {
   return handshake.length >= HANDSHAKE_HEADER_BYTES + handshake.readUIntBE(1, 3)
 }
 
-/** Takes numbers, and vectors with a length in front, off the bytes; what goes beyond the end is invalid. */
+/** Reads integers and length-prefixed vectors. Reading past the end is an error. */
 class Fields {
   readonly #bytes: Buffer
   #at = 0
@@ -134,7 +134,7 @@ function readServerName(content: Buffer): string | undefined {
     const type = names.number(1)
     const name = names.vector(2).toString('latin1')
     if (type !== TYPE.hostName) continue
-    if (!HOST_NAME.test(name)) invalid('its server name is no host name')
+    if (!HOST_NAME.test(name)) invalid('its server name is not a valid host name')
     return name.toLowerCase()
   }
   return undefined

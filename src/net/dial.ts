@@ -1,8 +1,8 @@
 /**
- * Connects to other servers, plain or by mutual TLS, and says in words what failed: who, for which name, at which step.
+ * Dials other servers over TCP or mTLS, with errors that name the address, the server name and the step that failed.
  *
- * Verification is complete or explicit: the peer's certificate has to lead to our CA, and to carry `verifyName` unless
- * the caller leaves that out (own datacenter without verify_server_hostname).
+ * The peer's certificate must always chain to our CA. It must also cover `verifyName`, unless the caller explicitly
+ * omits that (local datacenter without verify_server_hostname).
  *
  * Source: docs/protocol/rpc.md §2 (TLS, ALPN, SNI), §13 (timeouts).
  */
@@ -13,33 +13,36 @@ import { netError } from './errors.ts'
 import { sharedContextOf, type TlsIdentity } from './tls-identity.ts'
 
 export const DIAL_TIMEOUT_MS = 10_000
-/** Silence after which the system asks whether the other end is still there. */
+/** Idle time before the first TCP keepalive probe. */
 export const KEEPALIVE_DELAY_MS = 30_000
-/** First byte of a connection on which TLS and then another first byte follow. */
+/** The protocol byte that announces TLS. Another protocol byte follows inside the TLS stream. */
 const TLS_BYTE = 3
 
-/** Where to connect to and how long to try; the signal gives up an attempt that is under way. */
+/** The address to dial and the timeout. The signal cancels an attempt in progress. */
 export interface DialOptions {
   readonly host: string
   readonly port: number
   readonly signal?: AbortSignal
-  /** The time limit for name look-up, TCP and TLS together. */
+  /** Total timeout for name resolution, TCP and TLS. */
   readonly timeoutMs?: number
   readonly clock?: Clock
-  /** Keeps reading after the other end closed its side, and the reverse: for snapshots. The owner ends the socket. */
+  /** Allows half-close in either direction, for snapshots. The caller must close the socket. */
   readonly allowHalfOpen?: boolean
 }
 
-/** A connection by mutual TLS: what we show and trust, and which names the other side is asked for and must prove. */
+/** Options for an mTLS connection: the local identity, the SNI, and the name that the peer must prove. */
 export interface DialTlsOptions extends DialOptions {
   readonly identity: TlsIdentity
-  /** The name asked for (SNI). */
+  /** The server name to send (SNI). */
   readonly servername: string
-  /** The name that the certificate has to carry; undefined: any, as long as the CA signed it. */
+  /** The name that the peer's certificate must cover. If undefined, any certificate signed by the CA is accepted. */
   readonly verifyName: string | undefined
-  /** The one protocol to offer; undefined for own-datacenter connections, which have a byte inside instead. */
+  /**
+   * The ALPN protocol to offer. Undefined for local-datacenter connections, which send a protocol byte inside TLS
+   * instead.
+   */
   readonly alpn?: string
-  /** Sends byte 3 before the handshake, as own-datacenter connections do. */
+  /** Sends byte 3 before the handshake, as local-datacenter connections do. */
   readonly tlsByte?: boolean
 }
 
@@ -52,13 +55,13 @@ const ANOTHER_CA = new Set([
   'CERT_SIGNATURE_FAILURE',
   'CERT_UNTRUSTED',
 ])
-/** TLS alerts that are not about our certificate, and what the two sides do not have in common. */
+/** TLS alerts that are unrelated to our certificate, mapped to the setting on which the two sides disagree. */
 const DISAGREEMENTS = new Map([
-  ['protocol version', 'version of TLS ("tls_min_version")'],
+  ['protocol version', 'TLS version ("tls_min_version")'],
   ['handshake failure', 'cipher suite ("tls_cipher_suites")'],
   ['insufficient security', 'cipher suite ("tls_cipher_suites")'],
 ])
-/** This machine has no open files, or no memory for sockets, left. */
+/** Errors for exhausted file descriptors or socket memory on this host. */
 const EXHAUSTED = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM'])
 const CLOSED = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED'])
 
@@ -68,7 +71,7 @@ interface Where extends Record<string, string> {
 }
 
 /**
- * Connects by TCP, with keep-alive and no delay.
+ * Dials over TCP, with keepalive and TCP_NODELAY.
  *
  * @throws DIAL_REFUSED, DIAL_TIMEOUT, DIAL_UNREACHABLE, DIAL_EXHAUSTED, DIAL_ABORTED
  */
@@ -79,31 +82,31 @@ export async function dialTcp(options: DialOptions): Promise<Socket> {
 
 const whereOf = ({ host, port }: HostPort): Where => ({ address: formatHostPort(host, port), servername: '' })
 
-/** The error of a socket that could not connect, as dialTcp() throws it. */
+/** Converts a socket's connect error to the error that dialTcp() would throw. */
 export function tcpFailure(at: HostPort, error: Error): HanseError {
   return requestFailure(error, whereOf(at))
 }
 
-/** What dialTcp() throws when its time is over. */
+/** Creates the error that dialTcp() throws on timeout. */
 export function tcpTimeout(at: HostPort, timeoutMs: number): HanseError {
   return netError('DIAL_TIMEOUT', { ...whereOf(at), step: 'connection request', timeoutMs: Math.round(timeoutMs) })
 }
 
-/** Connects to a Unix socket. @throws as dialTcp() */
+/** Connects to a Unix socket. @throws the same errors as dialTcp() */
 export async function dialSocket(path: string, options: Omit<DialOptions, 'host' | 'port'>): Promise<Socket> {
   const socket = connectTcp({ path, allowHalfOpen: options.allowHalfOpen ?? false })
   return settled(socket, 'connect', 'connection request', { address: path, servername: '' }, options, () => socket)
 }
 
 /**
- * Connects by mutual TLS.
+ * Dials over mTLS.
  *
  * @throws DIAL_REFUSED, DIAL_TIMEOUT, DIAL_UNREACHABLE, DIAL_EXHAUSTED, DIAL_ABORTED, DIAL_CLOSED, DIAL_UNKNOWN_CA,
  *   DIAL_EXPIRED, DIAL_NAME_MISMATCH, DIAL_REJECTED, DIAL_ALPN, DIAL_TLS, DIAL_IDENTITY
  */
 export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
   const where = { address: formatHostPort(options.host, options.port), servername: options.servername }
-  // An empty CA would make the runtime trust every public one.
+  // With an empty CA, Node would trust all public CAs.
   if (options.identity.caPem.trim() === '') throw netError('DIAL_IDENTITY', { reason: 'no CA is configured' })
   const started = (options.clock ?? systemClock).nowMs()
   const tcp = openTcp(options)
@@ -148,7 +151,7 @@ function startTls(socket: Socket, { identity, servername, verifyName, alpn }: Di
   }
 }
 
-/** Waits for `event`; destroys the socket and throws the named error when anything else comes first. */
+/** Waits for `event`. On an error, close, timeout or abort, destroys the socket and throws a DIAL_ error. */
 function settled<S extends Socket, R>(
   socket: S,
   event: string,
@@ -184,7 +187,7 @@ function settled<S extends Socket, R>(
         fail(error)
       }
     })
-    // This listener stays: until the owner of the connection has one, an error must not bring the process down.
+    // Never removed, so that an error cannot crash the process before the caller adds its own listener.
     socket.on('error', (error) => {
       if (!isSettled) fail(explained(error, step, where, socket))
     })
@@ -203,7 +206,7 @@ function requestFailure(error: Error, where: Where): HanseError {
   return netError('DIAL_UNREACHABLE', { ...where, reason: reachability(error) }, error)
 }
 
-/** Turns a socket's error into the DIAL_… error that says what was wrong. */
+/** Maps a socket error to the matching DIAL_… error. */
 function explained(error: Error, step: string, where: Where, socket: Socket): HanseError {
   const code = codeOf(error) ?? ''
   if (step === 'connection request' || EXHAUSTED.has(code)) return requestFailure(error, where)
@@ -238,8 +241,8 @@ function reachability(error: Error): string {
 }
 
 /**
- * Why the other side ended TLS with an alert, e.g. "unknown ca"; undefined when `error` is no alert. With TLS 1.3 a
- * rejected client certificate shows only here, at the first read after a handshake that seemed to succeed.
+ * Returns the TLS alert that the peer sent, such as "unknown ca", or undefined if `error` is not an alert. With TLS
+ * 1.3, a rejected client certificate surfaces only on the first read after an apparently successful handshake.
  */
 export function tlsRejection(error: unknown): string | undefined {
   const code = codeOf(error)
@@ -247,7 +250,9 @@ export function tlsRejection(error: unknown): string | undefined {
   return match?.[1]?.toLowerCase().replaceAll('_', ' ')
 }
 
-/** The issuer of the other side's certificate, by connection: when its error arrives, the socket no longer knows it. */
+/**
+ * The issuer of each connection's peer certificate, saved because the socket no longer has it when the error arrives.
+ */
 const issuers = new WeakMap<Socket, string>()
 
 function rememberIssuer(socket: TLSSocket): void {

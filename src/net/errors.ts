@@ -1,16 +1,16 @@
 /**
- * What can go wrong between two machines: dialling, handshakes, frames, streams and calls.
+ * Network errors: dialing, handshakes, frames, streams and RPC calls.
  *
- * A dial error always says the address, the name it was for (SNI) and which step failed, because those three tell a
- * wrong gateway from a wrong certificate. Remote errors (RPC_REMOTE) carry the other side's text byte for byte, and the first
- * two texts begin as Consul's do, because clients match on them.
+ * A dial error always includes the address, the server name (SNI) and the failed step, which together distinguish a
+ * wrong gateway from a wrong certificate. Remote errors (RPC_REMOTE) carry the peer's message byte for byte. The first
+ * two messages start like Consul's, because clients match on them.
  */
 import { errorTable } from '#base'
 
 interface Dial extends Record<string, string | number> {
   /** "10.0.0.1:8443" */
   address: string
-  /** The TLS name asked for, "" when none. */
+  /** The TLS server name (SNI), or "" if none. */
   servername: string
 }
 
@@ -26,7 +26,7 @@ interface Silence {
 
 function silence({ datacenter, primary, gateways, silentMs, reason }: Silence): string {
   const known = gateways.length === 0 ? 'no mesh gateway known' : `mesh gateways tried: ${gateways.join(', ')}`
-  const since = Number.isFinite(silentMs) ? `silent for ${(silentMs / 1000).toFixed(1)} s` : 'never reached'
+  const since = Number.isFinite(silentMs) ? `no response for ${(silentMs / 1000).toFixed(1)} s` : 'never reached'
   const why = reason === '' ? '' : ` (${reason})`
   return `${primary ? 'primary datacenter' : 'datacenter'} "${datacenter}", ${known}, ${since}${why}`
 }
@@ -49,19 +49,19 @@ export const netError = errorTable({
       silentMs: number
       reason: string
     }) => `Remote DC has no server currently reachable: ${silence(facts)}`,
-    hint: () => 'see `hanse federation status` for what each gateway answered',
+    hint: () => 'run `hanse federation status` to see the result for each gateway',
   },
   DIAL_REFUSED: {
     status: 500,
     mayRepeat: true,
     message: (facts: Dial) => `cannot connect to ${to(facts)}: connection refused`,
-    hint: () => 'nothing listens there: compare the address with where the server or gateway listens',
+    hint: () => "nothing is listening at that address: compare it with the server's or gateway's listen address",
   },
   DIAL_TIMEOUT: {
     status: 500,
     mayRepeat: true,
     message: (facts: Dial & { step: string; timeoutMs: number }) =>
-      `cannot connect to ${to(facts)}: no answer to the ${facts.step} in ${facts.timeoutMs} ms`,
+      `cannot connect to ${to(facts)}: no response to the ${facts.step} in ${facts.timeoutMs} ms`,
   },
   DIAL_UNREACHABLE: {
     status: 500,
@@ -72,27 +72,27 @@ export const netError = errorTable({
     status: 500,
     mayRepeat: true,
     message: (facts: Dial & { reason: string }) =>
-      `cannot connect to ${to(facts)}: this machine has nothing left for another connection (${facts.reason})`,
-    hint: () => 'raise the limit of open files (`ulimit -n`, `LimitNOFILE=`), or find out what holds so many',
+      `cannot connect to ${to(facts)}: this host is out of file descriptors or socket memory (${facts.reason})`,
+    hint: () => 'raise the open file limit (`ulimit -n`, `LimitNOFILE=`), or find out what is using the descriptors',
   },
   DIAL_CLOSED: {
     status: 500,
     mayRepeat: true,
     message: (facts: Dial) => `cannot connect to ${to(facts)}: closed during the TLS handshake`,
-    hint: () => 'a gateway that has no route for this name closes like this; so does a server without TLS',
+    hint: () => 'this happens when a gateway has no route for the name, or when the server does not use TLS',
   },
   DIAL_UNKNOWN_CA: {
     status: 500,
     mayRepeat: true,
     message: (facts: Dial & { issuer: string }) =>
       `cannot connect to ${to(facts)}: its certificate is signed by another CA ("${facts.issuer}")`,
-    hint: () => 'all datacenters of a federation need certificates of one CA (ca_file)',
+    hint: () => 'all federated datacenters need certificates from the same CA (ca_file)',
   },
   DIAL_EXPIRED: {
     status: 500,
     mayRepeat: true,
     message: (facts: Dial & { reason: string }) => `cannot connect to ${to(facts)}: ${facts.reason}`,
-    hint: () => 'make the other side a new certificate, or compare the clocks of the two machines',
+    hint: () => 'issue a new certificate for the peer, or check for clock skew between the two hosts',
   },
   DIAL_NAME_MISMATCH: {
     status: 500,
@@ -111,8 +111,9 @@ export const netError = errorTable({
   DIAL_ALPN: {
     status: 500,
     mayRepeat: true,
-    message: (facts: Dial & { alpn: string }) => `cannot connect to ${to(facts)}: it does not speak "${facts.alpn}"`,
-    hint: () => 'what answers is not the server port of a server: compare address and port',
+    message: (facts: Dial & { alpn: string }) =>
+      `cannot connect to ${to(facts)}: it does not support the ALPN protocol "${facts.alpn}"`,
+    hint: () => "the address is not a server's RPC port: check the address and port",
   },
   DIAL_TLS: {
     status: 500,
@@ -122,19 +123,20 @@ export const netError = errorTable({
   DIAL_IDENTITY: {
     status: 500,
     mayRepeat: true,
-    message: ({ reason }: { reason: string }) => `cannot use own certificate, key or CA: ${reason}`,
+    message: ({ reason }: { reason: string }) => `cannot use the local certificate, key or CA: ${reason}`,
     hint: () => 'check ca_file, cert_file and key_file',
   },
   DIAL_ABORTED: {
     status: 500,
     mayRepeat: true,
-    message: (facts: Dial) => `cannot connect to ${to(facts)}: given up by the caller`,
+    message: (facts: Dial) => `cannot connect to ${to(facts)}: cancelled by the caller`,
   },
   LISTEN_IN_USE: {
     status: 500,
     message: ({ address, setting }: { address: string; setting: string }) =>
       `cannot listen on "${address}" (${setting}): the address is in use`,
-    hint: ({ setting }: { address: string; setting: string }) => `stop what listens there, or change ${setting}`,
+    hint: ({ setting }: { address: string; setting: string }) =>
+      `stop the process that is listening there, or change ${setting}`,
   },
   LISTEN_FAILED: {
     status: 500,
@@ -145,7 +147,7 @@ export const netError = errorTable({
     status: 500,
     message: ({ path, reason }: { path: string; reason: string }) =>
       `Cannot listen on Unix socket "${path}": ${reason}`,
-    hint: () => 'give another path, or compare what its file is to be with what this user may set',
+    hint: () => "choose another path, or check that this user may set the socket file's owner, group and mode",
   },
   YAMUX_PROTOCOL: {
     status: 500,
@@ -159,7 +161,7 @@ export const netError = errorTable({
   YAMUX_KEEPALIVE: {
     status: 500,
     message: ({ timeoutMs }: { timeoutMs: number }) =>
-      `yamux session failed: keepalive timeout, no answer in ${timeoutMs} ms`,
+      `yamux session failed: keepalive timeout, no response in ${timeoutMs} ms`,
   },
   YAMUX_OPEN_TIMEOUT: {
     status: 500,
@@ -169,7 +171,7 @@ export const netError = errorTable({
   YAMUX_FLOOD: {
     status: 500,
     message: ({ limitBytes }: { limitBytes: number }) =>
-      `yamux session failed: the other side asks but does not read (${limitBytes} bytes of answers waiting)`,
+      `yamux session failed: the peer is sending but not reading (${limitBytes} bytes of responses queued)`,
   },
   YAMUX_SHUTDOWN: {
     status: 500,
@@ -189,7 +191,7 @@ export const netError = errorTable({
   YAMUX_REFUSED: {
     status: 500,
     mayRepeat: true,
-    message: ({ stream }: { stream: number }) => `yamux stream ${stream} was not taken by the other side`,
+    message: ({ stream }: { stream: number }) => `yamux stream ${stream} was not accepted by the peer`,
   },
   YAMUX_RESET: {
     status: 500,
@@ -202,8 +204,8 @@ export const netError = errorTable({
   REQUEST_MEMORY_FULL: {
     status: 429,
     message: ({ limitBytes }: { limitBytes: number }) =>
-      `rpc: requests under way fill the ${limitBytes} bytes that there are for them, and this has the most`,
-    hint: () => 'send large requests one after the other',
+      `rpc: in-flight requests exceed the memory limit of ${limitBytes} bytes, and this client is using the most`,
+    hint: () => 'send large requests one at a time',
   },
   RPC_MALFORMED: {
     status: 400,
@@ -226,11 +228,11 @@ export const netError = errorTable({
   RPC_ABORTED: {
     status: 500,
     message: ({ method, target }: { method: string; target: string }) =>
-      `cannot call "${method}" on "${target}": given up by the caller`,
+      `cannot call "${method}" on "${target}": cancelled by the caller`,
   },
   RPC_CLIENT_GONE: {
     status: 500,
-    message: ({ client }: { client: string }) => `call of "${client}" cancelled: the client is gone`,
+    message: ({ client }: { client: string }) => `call from "${client}" cancelled: the client disconnected`,
   },
   RPC_POOL_FULL: {
     status: 429,
@@ -242,8 +244,8 @@ export const netError = errorTable({
     status: 429,
     mayRepeat: true,
     message: ({ target, limit }: { target: string; limit: number }) =>
-      `cannot call "${target}": limit of ${limit} calls at a time is reached`,
-    hint: () => 'look for clients that wait for changes of another datacenter, each for something else',
+      `cannot call "${target}": limit of ${limit} concurrent calls is reached`,
+    hint: () => 'look for clients that run many distinct blocking queries against another datacenter',
   },
   RPC_POOL_CLOSED: {
     status: 500,
@@ -253,7 +255,7 @@ export const netError = errorTable({
   PACKET_TOO_LARGE: {
     status: 413,
     message: ({ packetBytes, limitBytes }: { packetBytes: number; limitBytes: number }) =>
-      `WAN packet of ${packetBytes} bytes refused: the limit is ${limitBytes}`,
+      `WAN packet of ${packetBytes} bytes rejected: the limit is ${limitBytes}`,
   },
   CLIENT_HELLO_INVALID: {
     status: 400,
@@ -261,12 +263,12 @@ export const netError = errorTable({
   },
 })
 
-/** Whether a call ended at a limit of this server or machine, which says nothing of the other side. */
+/** Whether a call failed because of a local limit, which says nothing about the peer's health. */
 export function isOwnLimit(error: unknown): boolean {
   return netError.is(error, 'DIAL_EXHAUSTED', 'YAMUX_STREAMS', 'RPC_POOL_FULL', 'RPC_CALLS_FULL')
 }
 
-/** Thrown by a handler for a method that nobody serves; the stream is closed after the answer. */
+/** Thrown by a handler for an unknown RPC method. The stream is closed after the response. */
 export class UnknownMethodError extends Error {
   /** @param missing - whether the service is unknown or only the method of a known service */
   constructor(method: string, missing: 'service' | 'method') {

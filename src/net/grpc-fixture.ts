@@ -1,11 +1,11 @@
 /**
- * For tests: gRPC calls with node:http2 over any connection, message by message.
+ * A test gRPC client built on node:http2, which works over any connection and reads message by message.
  */
 import { once } from 'node:events'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2'
 import type { Duplex } from 'node:stream'
 
-/** A message with its five bytes before it. */
+/** Adds the five-byte gRPC prefix to a message. */
 export function framed(message: Uint8Array, compressed = 0): Buffer {
   const prefix = Buffer.from([compressed, 0, 0, 0, 0])
   prefix.writeUInt32BE(message.length, 1)
@@ -19,7 +19,7 @@ export class GrpcTestCall {
   #status: string | undefined
   #text = ''
 
-  /** @param body - the framed request; undefined for one that is streamed with send() */
+  /** @param body - the framed request, or undefined to stream it with send() */
   constructor(
     session: ClientHttp2Session,
     path: string,
@@ -49,7 +49,7 @@ export class GrpcTestCall {
     this.stream.write(framed(message))
   }
 
-  /** The next message. @throws at the end */
+  /** Returns the next message. @throws if the call has ended */
   async next(): Promise<Buffer> {
     for (;;) {
       const length = this.#buffered.length < 5 ? Number.POSITIVE_INFINITY : this.#buffered.readUInt32BE(1)
@@ -63,19 +63,19 @@ export class GrpcTestCall {
     }
   }
 
-  /** How many bytes wait to be taken. */
+  /** The number of buffered bytes not yet read. */
   get waiting(): number {
     return this.#buffered.length
   }
 
-  /** Status and text that ended the call; an undefined status when it was cut. */
+  /** Returns the call's final status and message. The status is undefined if the call was cut off. */
   async end(): Promise<{ status: string | undefined; text: string }> {
     await this.#ended
     return { status: this.#status, text: this.#text }
   }
 }
 
-/** An HTTP/2 session over a connection that is there. */
+/** Opens an HTTP/2 session over an existing connection. */
 export function grpcSession(connection: Duplex): ClientHttp2Session {
   const session = connect('http://s1.dc1', { createConnection: () => connection })
   session.on('error', () => {})

@@ -1,9 +1,9 @@
 /**
- * The ports at which proxies, and programs that start them, ask a server by gRPC: plain, with TLS, and Unix sockets.
+ * A server's gRPC listeners for proxies and their launchers: plaintext, TLS and Unix sockets.
  *
- * They are open before there is anything to answer with, because gossip tells others where they are. Nobody can keep others
- * out: connections that ask nothing are closed, each client has a limit of connections, and when there are too many calls, who
- * has the most gives up the oldest. A server that ends tells its clients so, and they go on at another one.
+ * The ports open before the services are ready, because gossip advertises them. No client can starve others:
+ * connections that make no call are closed, each client has a connection limit, and at the call limit the client with
+ * the most calls loses its oldest. A server that shuts down notifies its clients, which reconnect to another server.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
@@ -15,40 +15,40 @@ import { PendingConnections } from './pending-connections.ts'
 import { askingContextOf, secureContextOf, type TlsIdentity } from './tls-identity.ts'
 import { listenOnSocket, type SocketFile } from './unix-socket.ts'
 
-/** How long a connection may take until its first call. */
+/** Timeout for a connection's first call. */
 const FIRST_CALL_MS = 15_000
-/** Calls at a time, over all clients. */
+/** Maximum concurrent calls across all clients. */
 const MAX_CALLS = 5_000
-/** Calls at a time on one connection. */
+/** Maximum concurrent calls per connection. */
 const MAX_CALLS_PER_CONNECTION = 100
-/** Requests of one connection that are still arriving: no token has been checked for them. */
+/** Maximum bytes of partly received, and so unauthenticated, requests per connection. */
 const MAX_INCOMPLETE_BYTES = 128 * 1024
-/** How long clients have at the end to take what was answered. */
+/** How long clients have to read pending responses at shutdown. */
 const DRAIN_LIMIT_MS = 500
-/** How long calls may take then that change something: as long as the store may take. */
+/** How long in-flight writes may take at shutdown. It matches the store's commit timeout. */
 const ANSWER_LIMIT_MS = 10_000
 const DRAIN_LOOK_MS = 10
-/** TLS: a fatal alert, "unrecognized name", as Consul's servers send it while they have no certificate. */
+/** A fatal TLS alert, "unrecognized name", which Consul's servers send while they have no certificate. */
 const NO_CERTIFICATE = Buffer.from([21, 3, 3, 0, 2, 2, 112])
 
-/** What is served at the ports. */
+/** The services that the listeners serve. */
 export interface GrpcServices {
-  /** May have to load its code first. */
+  /** Async, because the handler's code may be loaded lazily. */
   readonly serve: (call: GrpcCall) => Promise<ReturnType<GrpcHandler>>
   /** The methods that stream their requests. */
   readonly streamed: ReadonlySet<string>
-  /** What is shown where there is TLS, asked for each connection; undefined while there is nothing to show. */
+  /** Returns the TLS settings for each new connection, or undefined while there is no certificate. */
   readonly tls: () => GrpcTls | undefined
 }
 
-/** How a server shows itself, and whether clients have to as well. */
+/** The server's TLS identity, and whether client certificates are required. */
 export interface GrpcTls {
   readonly identity: TlsIdentity
   readonly verifyIncoming: boolean
 }
 
 export interface GrpcPortsOptions {
-  /** 0: no limit. */
+  /** 0 means no limit. */
   readonly connectionsPerClient: number
   readonly handshakeTimeoutMs: number
   readonly clock: Clock
@@ -56,13 +56,13 @@ export interface GrpcPortsOptions {
   readonly metrics: Metrics
 }
 
-/** Where to listen: host and port, or a Unix socket in their place. */
+/** A listen address: host and port, or a Unix socket. */
 export interface GrpcAddress {
   readonly host: string
   readonly port: number
   readonly socket?: SocketFile
   readonly secure: boolean
-  /** The setting that chose the port. */
+  /** The setting that configures the port, for error messages. */
   readonly setting: string
 }
 
@@ -77,10 +77,10 @@ export class GrpcPorts {
   readonly #log: LimitedLog
   readonly #servers = new Set<Server>()
   readonly #sockets = new Set<Socket>()
-  /** What ends each connection that is served. */
+  /** An abort controller for each connection being served. */
   readonly #served = new Set<AbortController>()
   readonly #pending: PendingConnections
-  /** Connections that have asked, by client. */
+  /** The number of connections that have made a call, by client. */
   readonly #connections = new Map<string, number>()
   readonly #calls = new FairPlaces<RunningCall>(MAX_CALLS)
   #services: GrpcServices | undefined
@@ -97,7 +97,7 @@ export class GrpcPorts {
     })
   }
 
-  /** Opens a port. @returns where it listens @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
+  /** Opens a listener. @returns the bound port @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
   async listen(address: GrpcAddress): Promise<{ readonly port: number }> {
     const server = createServer({ noDelay: true, keepAlive: true }, (socket) => this.#accept(socket, address.secure))
     await (address.socket ? listenOnSocket(server, address.socket) : listenOn(server, address))
@@ -106,15 +106,15 @@ export class GrpcPorts {
     return listeningAddress(server) ?? address
   }
 
-  /** Answers from now on. Before, connections are closed, and clients come again. */
+  /** Starts serving. Until then, connections are closed and clients retry. */
   open(services: GrpcServices): void {
     this.#services = services
   }
 
-  /** Takes no connection any more, sends those away who follow something, and answers the rest. */
+  /** Drains the listeners: stops accepting connections, ends streaming calls, and lets other calls finish. */
   async close(): Promise<void> {
     this.#isEnding = true
-    const stops = new GrpcError(GRPC_STATUS.unavailable, 'this server stops, please ask another')
+    const stops = new GrpcError(GRPC_STATUS.unavailable, 'this server is shutting down, try another server')
     for (const connection of this.#served) connection.abort(stops)
     for (const server of this.#servers) server.close()
     this.#servers.clear()
@@ -134,19 +134,19 @@ export class GrpcPorts {
     }
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
-    // Who may open a socket file is for its mode to say.
+    // Access to a Unix socket is controlled by its file mode.
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
     if (!secure) this.#serve(socket, services)
     else if (this.#tlsServer(services)?.emit('connection', socket) !== true) {
       this.#log.warn(
         'no certificate',
-        'gRPC with TLS is refused: there is no certificate yet, or no CA to verify clients by',
+        'gRPC TLS connection refused: there is no certificate yet, or no CA to verify clients',
       )
       socket.once('data', () => socket.end(NO_CERTIFICATE))
     }
   }
 
-  /** The server of new connections, made anew when there is another certificate. */
+  /** Returns the TLS server for new connections, recreating it when the certificate changes. */
   #tlsServer(services: GrpcServices): TlsServer | undefined {
     const tls = services.tls()
     if (!tls) return undefined
@@ -181,7 +181,7 @@ export class GrpcPorts {
     const { clock, log, metrics } = this.#options
     const serve: GrpcHandler = (call) => {
       if (this.#pending.known(socket) && !this.#admit(socket, client)) {
-        const reason = new GrpcError(GRPC_STATUS.resourceExhausted, 'too many connections of this client')
+        const reason = new GrpcError(GRPC_STATUS.resourceExhausted, 'too many connections from this client')
         setImmediate(() => connection.abort(reason))
         throw reason
       }
@@ -198,7 +198,7 @@ export class GrpcPorts {
     })
   }
 
-  /** Counts a connection until it closes. @returns false when its client has too many */
+  /** Counts a connection until it closes. @returns false if its client has too many */
   #admit(socket: Socket, client: string): boolean {
     const open = this.#connections.get(client) ?? 0
     const { connectionsPerClient } = this.#options
@@ -215,13 +215,19 @@ export class GrpcPorts {
     return true
   }
 
-  /** Counts a call until it is over. @throws GrpcError when there are too many, and nobody has more than this client */
+  /**
+   * Runs a call and counts it against the limit. @throws GrpcError at the limit, if no other client has more calls than
+   * this one
+   */
   async *#answer(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()
     const running: RunningCall = { client, end: (reason) => ended.abort(reason) }
     const { next } = this.#calls
     if (this.#calls.taken >= this.#calls.limit && next) {
-      const tooMany = new GrpcError(GRPC_STATUS.resourceExhausted, 'this server has too many calls, please ask another')
+      const tooMany = new GrpcError(
+        GRPC_STATUS.resourceExhausted,
+        'this server has too many concurrent calls, try another server',
+      )
       if (this.#calls.heldBy(next.client) <= this.#calls.heldBy(client) + 1) throw tooMany
       this.#calls.leave(next.client, next)
       next.end(tooMany)
@@ -232,7 +238,7 @@ export class GrpcPorts {
     let answers: AsyncIterator<Buffer> | undefined
     try {
       answers = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
-      // `yield*` would keep the last answer until there is another.
+      // `yield*` would retain the last response until the next one arrives.
       while (await hasNext(answers, fresh)) yield fresh.pop()!
     } finally {
       this.#calls.leave(client, running)
@@ -247,7 +253,7 @@ export class GrpcPorts {
   }
 }
 
-/** Puts the next answer into a list. @returns false when there is none any more */
+/** Pushes the next response onto a list. @returns false if there are no more */
 async function hasNext(answers: AsyncIterator<Buffer>, fresh: Buffer[]): Promise<boolean> {
   const { value, done } = await answers.next()
   if (!done) fresh.push(value)

@@ -1,9 +1,10 @@
 /**
- * Serves gRPC calls on one connection: HTTP/2 by prior knowledge, one request message in or many, a stream of messages out.
+ * A minimal gRPC server for one connection: HTTP/2 with prior knowledge, unary or streamed requests, and streamed
+ * responses.
  *
- * What a message means is the handler's business. A handler gives its messages
- * one after the other, and is asked for the next when the client has taken the one before, so a slow client holds up only
- * its own call. A call's signal is aborted when the client cancels it, is gone, or does not answer pings.
+ * The handler decodes the messages. It yields responses one at a time and is resumed only when the client has read the
+ * previous one (backpressure), so a slow client stalls only its own call. A call's signal is aborted when the client
+ * cancels, disconnects, or stops answering pings.
  *
  * Source: the gRPC specification "gRPC over HTTP2"; docs/protocol/rpc.md §12.
  */
@@ -38,7 +39,7 @@ export const GRPC_STATUS = {
 /** One of the status codes in GRPC_STATUS. */
 export type GrpcStatus = (typeof GRPC_STATUS)[keyof typeof GRPC_STATUS]
 
-/** Ends a call with a status and a text for its caller. */
+/** Ends a call with a gRPC status and a message for the client. */
 export class GrpcError extends Error {
   readonly status: GrpcStatus
 
@@ -49,41 +50,47 @@ export class GrpcError extends Error {
   }
 }
 
-/** One call as its handler gets it. */
+/** A call as passed to its handler. */
 export interface GrpcCall {
   /** "/package.Service/Method" */
   readonly path: string
   /** The request, still encoded; empty for a method that streams its requests. */
   readonly message: Buffer
-  /** The requests of a method that streams them, as they come, still encoded. */
+  /** The encoded messages of a streamed request, as they arrive. */
   readonly messages: AsyncIterable<Buffer>
-  /** Has `check` called with the length of each of `messages` before it is received. An error that it throws ends them. */
+  /**
+   * Registers `check`, which is called with each message's length before the message is received. If it throws, the
+   * request stream ends.
+   */
   onMessageLength?(check: (bytes: number) => void): void
-  /** What the caller sent along under a name, such as its token; empty when there is none. */
+  /** Returns a request metadata value, such as the token, or an empty string if absent. */
   metadata(name: string): string
-  /** Aborted when the caller has cancelled, or is gone. */
+  /** Aborted when the client cancels or disconnects. */
   readonly signal: AbortSignal
   readonly remote: RpcRemote
 }
 
 /**
- * Serves a call by yielding the encoded messages of its answer. An error ends the call: a GrpcError with its status, any
- * other as `internal`.
+ * Serves a call by yielding encoded response messages. An error ends the call: a GrpcError with its own status, and any
+ * other error with `internal`.
  */
 export type GrpcHandler = (call: GrpcCall) => AsyncIterable<Buffer>
 
-/** What one connection may take of the server, and when a silent client is given up. */
+/** Per-connection resource limits and timeouts. */
 export interface GrpcLimits {
-  /** Calls at a time on one connection: a datacenter's server asks for all of its proxies on one. */
+  /**
+   * Maximum concurrent calls per connection. High, because a remote datacenter's server subscribes for all its proxies
+   * on one connection.
+   */
   readonly calls: number
   readonly requestBytes: number
-  /** All requests of one connection that have not arrived whole yet, with their metadata. */
+  /** Maximum total size of a connection's partly received requests, including metadata. */
   readonly incompleteBytes: number
-  /** The largest of the messages of a method that streams its requests. */
+  /** Maximum size of one message of a streamed request. */
   readonly streamedBytes: number
-  /** How long a request may take to arrive as a whole. */
+  /** Timeout for receiving a complete request. */
   readonly requestTimeoutMs: number
-  /** The time between pings; one that is not answered before the next ends the connection. */
+  /** The ping interval. A ping that is unanswered when the next is due closes the connection. */
   readonly pingMs: number
 }
 
@@ -96,15 +103,15 @@ export const GRPC_LIMITS: GrpcLimits = {
   pingMs: 30_000,
 }
 
-/** Memory that HTTP/2 may hold for one connection before it refuses new calls, in MB. */
+/** HTTP/2 memory per connection, in MB, above which new calls are rejected. */
 const SESSION_MEMORY_MB = 64
-/** The metadata of one call, which stays in memory for as long as the call. */
+/** Maximum size of a call's metadata, which stays in memory for the whole call. */
 const MAX_HEADER_BYTES = 16 * 1024
-/** Each message has a prefix: whether it is compressed, and its length. */
+/** Each message's prefix holds a compression flag and the length. */
 const PREFIX_BYTES = 5
 const OK = { [constants.HTTP2_HEADER_STATUS]: 200, 'content-type': 'application/grpc' }
 
-/** Who the client is, and what the server logs, counts and allows. */
+/** The client's address, and the server's logging, metrics and limits. */
 export interface GrpcServerOptions {
   readonly remote: RpcRemote
   readonly clock?: Clock
@@ -114,13 +121,13 @@ export interface GrpcServerOptions {
   /** The methods that stream their requests. */
   readonly streamed?: ReadonlySet<string>
   /**
-   * Ends the connection with an error for its calls: the client is asked to begin no more, each call hears of it by its signal,
-   * and those that are answered all the same still are.
+   * Drains the connection when aborted: the client receives GOAWAY, every call's signal is aborted with the same
+   * reason, and calls that still complete get their responses.
    */
   readonly ending?: AbortSignal
 }
 
-/** Serves calls until the connection ends. Never throws. */
+/** Serves calls until the connection closes. Never throws. */
 export function serveGrpc(stream: Duplex, handler: GrpcHandler, options: GrpcServerOptions): void {
   new GrpcServing(stream, handler, options)
 }
@@ -148,7 +155,7 @@ class GrpcServing {
     const from = options.remote.address
     session.on('error', (error) => this.#log.debug('gRPC connection failed', { from, error: messageOf(error) }))
     session.on('stream', (call, headers) => void this.#serve(call, headers))
-    // A client that ended its side takes no more answers, though the port lets connections be half open.
+    // A client that has closed its side reads no more responses, even though the port allows half-open connections.
     stream.once('end', () => session.destroy())
     this.#keepAlive(stream)
     const { ending } = options
@@ -176,7 +183,7 @@ class GrpcServing {
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     const path = headers[constants.HTTP2_HEADER_PATH]?.toString() ?? ''
     const controller = new AbortController()
-    // An error is followed by 'close', which says the same.
+    // Every error is followed by 'close', which handles it.
     stream.on('error', () => {})
     stream.on('close', () => controller.abort(netError('RPC_CLIENT_GONE', { client: this.#options.remote.address })))
     const { ending } = this.#options
@@ -203,7 +210,7 @@ class GrpcServing {
         signal: controller.signal,
         remote: this.#options.remote,
       }
-      // The client of a stream may wait for this before it sends anything.
+      // A streaming client may wait for the response headers before it sends anything.
       if (isStreamed) stream.respond(OK, { waitForTrailers: true })
       const answers = this.#handler(call)[Symbol.asyncIterator]()
       try {
@@ -219,7 +226,7 @@ class GrpcServing {
     }
   }
 
-  /** The one message of the request. @throws GrpcError */
+  /** Reads the single message of a unary request. @throws GrpcError */
   async #request(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<Buffer> {
     const { requestBytes, requestTimeoutMs, incompleteBytes } = this.#limits
     let held = 0
@@ -263,9 +270,10 @@ async function* only(message: Buffer): AsyncGenerator<Buffer> {
 }
 
 /**
- * The messages of a streamed request. None stays in a variable here while the next is waited for, which may take hours.
+ * Yields the messages of a streamed request. No variable retains a message while waiting for the next, which can take
+ * hours.
  *
- * @throws GrpcError for one that is too large or compressed, or cut off
+ * @throws GrpcError for a message that is too large, compressed or truncated
  */
 async function* messagesOf(
   stream: ServerHttp2Stream,
@@ -281,7 +289,7 @@ async function* messagesOf(
   } finally {
     await chunks.return?.()
   }
-  if (received.length > 0) throw new GrpcError(GRPC_STATUS.invalidArgument, 'The last message was cut off')
+  if (received.length > 0) throw new GrpcError(GRPC_STATUS.invalidArgument, 'The last message was truncated')
 }
 
 async function receive(chunks: AsyncIterator<Buffer>, received: CollectedBytes): Promise<boolean> {
@@ -302,7 +310,7 @@ function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes
   return received.length >= PREFIX_BYTES + length
 }
 
-/** Takes the first message out of what was received. */
+/** Removes and returns the first buffered message. */
 function taken(received: CollectedBytes): Buffer {
   const bytes = received.bytes()
   const end = PREFIX_BYTES + lengthOf(received)
@@ -315,15 +323,15 @@ function onlyMessage(bytes: Buffer): Buffer {
   if (bytes.length < PREFIX_BYTES || bytes.readUInt32BE(1) !== bytes.length - PREFIX_BYTES) {
     throw new GrpcError(GRPC_STATUS.invalidArgument, `Request of ${bytes.length} bytes is not exactly one message`)
   }
-  if (bytes[0] !== 0) throw new GrpcError(GRPC_STATUS.unimplemented, 'Compressed requests are not served')
+  if (bytes[0] !== 0) throw new GrpcError(GRPC_STATUS.unimplemented, 'Compressed requests are not supported')
   return bytes.subarray(PREFIX_BYTES)
 }
 
 /**
- * Passes the next answer on, or ends the call after the last one. The answer does not stay in a variable of the call, which may wait
- * for hours.
+ * Sends the next response, or finishes the call after the last. A separate function, so that the call does not retain
+ * the response while it waits, possibly for hours.
  *
- * @returns false when the call is over, or the client gone
+ * @returns false if the call has finished or the client has disconnected
  */
 async function passNext(
   answers: AsyncIterator<Buffer>,
@@ -339,7 +347,7 @@ async function passNext(
   return sent(stream, value, signal)
 }
 
-/** Writes a message and waits until there is room for the next. @returns false when the client is gone */
+/** Writes a message and waits for the stream to drain. @returns false if the client has disconnected */
 async function sent(stream: ServerHttp2Stream, message: Buffer, signal: AbortSignal): Promise<boolean> {
   if (stream.destroyed || !stream.writable) return false
   const prefix = Buffer.alloc(PREFIX_BYTES)
@@ -363,18 +371,18 @@ function finish(stream: ServerHttp2Stream, status: GrpcStatus, text: string): vo
   }
   stream.once('wantTrailers', () => {
     stream.sendTrailers(trailers)
-    // A stream that is closed in the same turn never sends them.
+    // A stream that is closed in the same event-loop tick never sends its trailers.
     setImmediate(() => takeNoMore(stream))
   })
   stream.end()
 }
 
-/** Nothing more of the request is read: the client need not send it. */
+/** Stops reading the request and tells the client to stop sending it. */
 function takeNoMore(stream: ServerHttp2Stream): void {
   if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR)
 }
 
-/** Bytes that a header may not hold, and "%", as %XX. */
+/** Percent-encodes "%" and all bytes that are not allowed in a header. */
 function percentEncoded(text: string): string {
   return [...Buffer.from(text, 'utf8')]
     .map((byte) =>

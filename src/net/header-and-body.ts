@@ -1,8 +1,8 @@
 /**
- * Streams of a header, which is one msgpack value, and a body: a request or a reply with what belongs to it.
+ * Streams that consist of a header (one msgpack value, the request or reply) followed by a raw body.
  *
- * Snapshots travel so. The client writes the request; for a restore the archive follows, and the end of its half. Then it reads
- * the reply to the end; for a save the archive follows it.
+ * Snapshots use this format. The client writes the request, then for a restore the archive, and half-closes. It then
+ * reads the reply, which for a save is followed by the archive.
  *
  * Source: docs/protocol/rpc.md §12.
  */
@@ -13,18 +13,18 @@ import { ValueScanner } from './rpc-framing.ts'
 
 export const MAX_HEADER_BYTES = 65_536
 
-/** A stream whose first value was read; the body is still on its way. */
+/** A stream whose header has been read and whose body is still arriving. */
 export interface HeaderAndBody {
   /** Raw msgpack. */
   readonly header: Buffer
-  /** The body, which one reader has to read to its end. */
+  /** The body, which exactly one consumer must read to the end. */
   readonly rest: AsyncIterable<Buffer>
 }
 
 /**
- * Reads the value at the beginning of a stream. The stream stays open for writing when its end is reached.
+ * Reads the header at the start of a stream. The stream stays writable after its readable side ends.
  *
- * @throws RPC_MALFORMED, RPC_TOO_LARGE; what the stream fails with
+ * @throws RPC_MALFORMED, RPC_TOO_LARGE; stream errors
  */
 export async function readHeader(stream: Duplex): Promise<HeaderAndBody> {
   const chunks = stream.iterator({ destroyOnReturn: false })
@@ -34,7 +34,7 @@ export async function readHeader(stream: Duplex): Promise<HeaderAndBody> {
   for (;;) {
     const { done, value: chunk } = await chunks.next()
     if (done || !Buffer.isBuffer(chunk))
-      throw netError('RPC_MALFORMED', { reason: 'the stream ended in its first value' })
+      throw netError('RPC_MALFORMED', { reason: 'the stream ended inside its header' })
     const end = scanner.scan(chunk, 0)
     parts.push(end === -1 ? chunk : chunk.subarray(0, end))
     length += chunk.length
@@ -52,20 +52,23 @@ async function* restOf(first: Buffer, chunks: AsyncIterator<unknown>): AsyncGene
   }
 }
 
-/** Drops what still comes of a stream whose reader has stopped: unread, it would reset the connection before the reply. */
+/**
+ * Discards the rest of a stream that is no longer being read. Unread data would reset the connection before the reply
+ * is sent.
+ */
 export function dropRest(stream: Duplex): void {
   stream.removeAllListeners('readable')
   stream.resume()
 }
 
-/** Writes a value alone and leaves this half of the stream open. @throws what the stream fails with */
+/** Writes only a header and leaves the stream open for writing. @throws stream errors */
 export function writeHeader(stream: Duplex, header: Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.write(header, (error) => (error ? reject(error) : resolve()))
   })
 }
 
-/** Writes a value and what belongs to it, no faster than it is taken, and ends this half of the stream. */
+/** Writes a header and a body with backpressure, then half-closes the stream. */
 export async function writeWithHeader(stream: Duplex, header: Buffer, body?: AsyncIterable<Uint8Array>): Promise<void> {
   await pipeline(withHeader(header, body), stream)
 }

@@ -1,6 +1,6 @@
 /**
- * net/: where sockets end. TLS by SNI and ALPN, yamux sessions, RPC and gRPC calls, WAN packets, and the port that tells
- * protocols apart.
+ * The network layer: TLS with SNI and ALPN, yamux sessions, RPC and gRPC calls, WAN packets, and the port that
+ * multiplexes these protocols.
  */
 export { askByUdp, type UdpQuestion } from './ask-by-udp.ts'
 export { CollectedBytes } from './chunks.ts'

@@ -1,25 +1,26 @@
 /**
- * A log that strangers cannot fill: at most one line per subject and interval, with the number of those left out.
+ * A rate-limited log that unauthenticated clients cannot flood: at most one line per subject and interval, with a count
+ * of suppressed lines.
  */
 import { type Clock, type LogFields, type Logger, systemClock } from '#base'
 
 export const LOG_INTERVAL_MS = 10_000
-/** A subject that comes up again within this time is taken to last; later it counts as a new one. */
+/** A subject that recurs within this time counts as ongoing. After that, it counts as new. */
 const GOES_ON_MS = 300_000
-/** Subjects remembered at once; beyond it all share one. */
+/** Maximum tracked subjects. Any further subjects share one entry. */
 export const MAX_SUBJECTS = 256
 const OTHERS = 'others'
 
 type Level = 'debug' | 'warn' | 'error'
 
-/** Wraps a logger for warnings that others can cause: the next line of a subject says how many were suppressed. */
+/** Rate-limits warnings that remote peers can trigger. A subject's next line reports how many were suppressed. */
 export class LimitedLog {
   readonly #log: Logger
   readonly #clock: Clock
   readonly #maxSubjects: number
   readonly #subjects = new Map<string, { untilMs: number; suppressed: number }>()
 
-  /** @param maxSubjects - also the most lines per interval: keep it small where clients choose the subjects */
+  /** @param maxSubjects - also the maximum lines per interval, so keep it small if clients choose the subjects */
   constructor(log: Logger, clock: Clock = systemClock, maxSubjects = MAX_SUBJECTS) {
     this.#maxSubjects = maxSubjects
     this.#log = log
@@ -36,7 +37,10 @@ export class LimitedLog {
     this.#write(subject, () => 'error', message, fields)
   }
 
-  /** Warns only of what goes on for ten seconds: whatever passes by itself sooner, as at every start, is for debugging. */
+  /**
+   * Warns only about a problem that lasts ten seconds. Transient problems, such as those at every startup, are logged
+   * at debug level.
+   */
   warnOfLasting(subject: string, message: string, fields: LogFields = {}): void {
     this.#write(subject, (goesOn) => (goesOn ? 'warn' : 'debug'), message, fields)
   }

@@ -1,8 +1,8 @@
 /**
- * Gossip datagrams on a stream: a length in front of each, so that they can cross gateways.
+ * Length-prefixed framing of gossip datagrams on a stream, so that they can pass through mesh gateways.
  *
- * The bytes inside are exactly what would have been the UDP datagram. One direction only: answers come on a connection
- * that the other side dials.
+ * Each frame contains exactly the bytes of the UDP datagram. The stream is one-way: responses arrive on a connection
+ * that the peer dials.
  *
  * Source: docs/protocol/rpc.md §12 (WAN gossip packet).
  */
@@ -12,12 +12,12 @@ import { appendChunk } from './chunks.ts'
 import { netError } from './errors.ts'
 
 export const MAX_PACKET_BYTES = 4 * 1024 * 1024
-/** A connection on which nothing arrives for that long is closed. */
+/** Idle timeout of a packet connection. */
 export const PACKET_IDLE_MS = 120_000
 export const PACKET_ALPN = 'consul/wan-gossip/packet'
 const LENGTH_BYTES = 4
 
-/** Puts the length in front of a datagram, so that it can be written to a stream. @throws PACKET_TOO_LARGE */
+/** Prefixes a datagram with its length, for writing to a stream. @throws PACKET_TOO_LARGE */
 export function encodePacketFrame(packet: Uint8Array): Buffer {
   if (packet.length > MAX_PACKET_BYTES) {
     throw netError('PACKET_TOO_LARGE', { packetBytes: packet.length, limitBytes: MAX_PACKET_BYTES })
@@ -28,20 +28,20 @@ export function encodePacketFrame(packet: Uint8Array): Buffer {
   return frame
 }
 
-/** Cuts a stream of bytes into packets. */
+/** Splits a byte stream into packets. */
 export class PacketFrameDecoder {
   #parts: Buffer[] = []
   #bytes = 0
 
-  /** Whether a frame has begun and not ended. */
+  /** Whether a frame has been partly received. */
   get midFrame(): boolean {
     return this.#bytes > 0
   }
 
   /**
-   * Takes the next bytes and returns the packets that they complete.
+   * Consumes a chunk and returns the packets that it completes.
    *
-   * @throws PACKET_TOO_LARGE; the stream is then beyond repair
+   * @throws PACKET_TOO_LARGE, after which the stream is unusable
    */
   push(chunk: Buffer): Buffer[] {
     appendChunk(this.#parts, chunk)
@@ -56,7 +56,7 @@ export class PacketFrameDecoder {
     return packets
   }
 
-  /** Bytes of the frame at the front, once its length is there. */
+  /** Returns the size of the first frame, once its length prefix has arrived. */
   #need(): number | undefined {
     if (this.#bytes < LENGTH_BYTES) return undefined
     const [first] = this.#parts
@@ -77,15 +77,15 @@ export class PacketFrameDecoder {
   }
 }
 
-/** Who gets the packets of a stream, and who is told of its end. */
+/** Callbacks for a stream's packets and for its closing. */
 export interface PacketReceiverOptions {
   readonly onPacket: (packet: Buffer) => void
-  /** Once, when the stream is over; the error says what was wrong with its bytes. */
+  /** Called once when the stream closes, with the framing error if there was one. */
   readonly onClose?: (error: HanseError | undefined) => void
   readonly clock?: Clock
 }
 
-/** Reads packets until the stream ends, is idle for two minutes, or sends what is no packet. */
+/** Reads packets until the stream closes, is idle for two minutes, or sends an invalid frame. */
 export function receivePackets(
   stream: Duplex,
   { onPacket, onClose, clock = systemClock }: PacketReceiverOptions,

@@ -1,37 +1,40 @@
 /**
- * Connections that were accepted and have not finished their handshake, or sent their first request, yet.
+ * Tracks accepted connections that have not yet completed their handshake or sent their first request.
  *
- * Each of them has a time limit, however busily it sends, and their number is limited: see pending-places.ts.
+ * Each has a fixed deadline, however much it sends, and their number is limited (see pending-places.ts).
  */
 import type { Socket } from 'node:net'
 import { type Clock, networkOf, type Timer } from '#base'
 import { type Pending, PendingPlaces } from './pending-places.ts'
 
-/** Why one was closed, as logs and metrics say it. */
+/** The reason for closing a connection, as it appears in logs and metrics. */
 export type PendingConnectionRefusal = 'no handshake in time' | 'too many connections without a handshake'
 
-/** How many connections may wait for their handshake, for how long, and who is told of those that are closed. */
+/** The limit and timeout for pending connections, and a callback for those that are closed. */
 export interface PendingConnectionsOptions {
   readonly limit?: number
-  /** How long a connection may take until `known()` is called for it. */
+  /** Time allowed until `known()` is called for a connection. */
   readonly timeoutMs: number
   readonly clock: Clock
-  /** Logs and counts; the connection is closed by us afterwards. */
+  /** Called for logging and metrics, just before the connection is closed. */
   readonly onRefused: (socket: Socket, reason: PendingConnectionRefusal) => void
 }
 
 interface PendingConnection extends Pending {
-  /** Undefined once it is known or closed: the garbage collector may come late to what a Set once held, and sockets are heavy. */
+  /**
+   * Cleared once the connection is established or closed, because former Set entries may be garbage-collected late and
+   * sockets are large.
+   */
   socket: Socket | undefined
   readonly key: string
   readonly timer: Timer
 }
 
-/** Counts connections until they are known, and closes those that are too slow or too many. */
+/** Counts connections until they are established, and closes those that are too slow or over the limit. */
 export class PendingConnections {
   readonly #options: PendingConnectionsOptions
   readonly #places: PendingPlaces<PendingConnection>
-  /** By the addresses of both ends, which a connection and the TLS on it have in common. */
+  /** Keyed by local and remote address, which a TCP socket and its TLS socket share. */
   readonly #byEnds = new Map<string, PendingConnection>()
 
   constructor(options: PendingConnectionsOptions) {
@@ -43,7 +46,7 @@ export class PendingConnections {
     return this.#places.taken
   }
 
-  /** Takes a connection that was just accepted. */
+  /** Starts tracking a newly accepted connection. */
   add(socket: Socket): void {
     const { clock, timeoutMs } = this.#options
     const connection: PendingConnection = {
@@ -60,10 +63,10 @@ export class PendingConnections {
   }
 
   /**
-   * The connection has finished its handshake, or sent its first request: it is no longer counted or timed here.
+   * Marks a connection as established, after its handshake or first request, and stops tracking it.
    *
-   * @param socket - the connection, or the TLS on it
-   * @returns whether it was one
+   * @param socket - the TCP socket or its TLS socket
+   * @returns whether the connection was pending
    */
   known(socket: Socket): boolean {
     const connection = this.#byEnds.get(endsOf(socket))
@@ -87,7 +90,7 @@ export class PendingConnections {
   }
 }
 
-/** A client may use one port for connections to several of ours. */
+/** Includes the local address, because a client can use one source port for connections to several of our ports. */
 function endsOf(socket: Socket): string {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`

@@ -1,25 +1,26 @@
 /**
- * The places of connections that have not finished their handshake, or sent their first request, yet.
+ * The limiter for connections that have not yet completed their handshake or sent their first request.
  *
- * At the limit nobody new is refused: the address that holds the most loses its oldest. So clients that connect and say nothing
- * cannot keep others out, not even when all come from one address, as they do behind a gateway. Thousands that connect at once, as
- * after a restart, have a moment to finish.
+ * At the limit, a new connection is not refused. Instead, the address with the most pending connections loses its
+ * oldest. Clients that connect and send nothing therefore cannot lock others out, even if all clients share one
+ * address, as they do behind a gateway. A burst of thousands of connections, as after a restart, gets a short grace
+ * period.
  */
 import { FairPlaces } from '#base'
 
-/** Most pending connections of one port, not counting those of the last moment. */
+/** Maximum pending connections per port, excluding those within the grace period. */
 export const MAX_PENDING_CONNECTIONS = 1024
-/** How many times as many there may be including those. */
+/** The hard limit, including connections within the grace period, as a multiple of the normal limit. */
 const BURST_FACTOR = 16
 const MOMENT_MS = 1_000
 
-/** A connection by where and when it came. */
+/** A pending connection's source network and arrival time. */
 export interface Pending {
   readonly network: string
   readonly sinceMs: number
 }
 
-/** Counts pending connections, and names the one that has to go when they are too many. */
+/** Counts pending connections and selects one to evict when there are too many. */
 export class PendingPlaces<T extends Pending> {
   readonly #limit: number
   readonly #places: FairPlaces<T>
@@ -33,7 +34,7 @@ export class PendingPlaces<T extends Pending> {
     return this.#places.taken
   }
 
-  /** @returns the connection that had to give up its place for this one; the caller closes it */
+  /** @returns the connection evicted to make room for this one, which the caller must close */
   take(connection: T): T | undefined {
     return this.#places.take(connection.network, connection) ?? this.#giveUpOverdue(connection.sinceMs)
   }
@@ -42,7 +43,7 @@ export class PendingPlaces<T extends Pending> {
     this.#places.leave(connection.network, connection)
   }
 
-  /** Above the limit the next one has to go, unless it came a moment ago. */
+  /** Above the limit, evicts the next candidate unless it is within the grace period. */
   #giveUpOverdue(nowMs: number): T | undefined {
     const next = this.#places.taken > this.#limit ? this.#places.next : undefined
     if (next === undefined || nowMs - next.sinceMs < MOMENT_MS) return undefined

@@ -1,6 +1,6 @@
 /**
- * Reads a snapshot as a stream, and accepts it only at its end: when all three files were there, whole, in their order, with
- * the right checksums, and nothing behind them.
+ * Streams and verifies a snapshot archive. It is valid only if all three files are present, complete and in order, with
+ * matching checksums and no trailing data.
  */
 import { createHash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
@@ -14,37 +14,38 @@ import { type ArchiveMeta, decodeMeta, isOwn, type SnapshotMeta } from './meta.t
 import { RecordReader, type SnapshotRecord } from './records.ts'
 import { BLOCK_BYTES, paddingOf, readTarHeader } from './tar.ts'
 
-/** How a gzip begins. */
+/** The magic bytes of a gzip stream. */
 const GZIP_MAGIC = Buffer.from([0x1f, 0x8b])
-/** Empty blocks after the end of an archive that are read over: tar fills up to 20. */
+/** Maximum zero padding after the end of the archive. tar pads to 20 blocks. */
 const MAX_END_BYTES = 20 * BLOCK_BYTES
 
-/** Receives the parts of an archive while it is read, before it is known that the archive is whole. */
+/** Receives an archive's contents as they are read, before the archive has been verified. */
 export interface ArchiveSink {
-  /** Comes first; what it throws ends the reading. */
+  /** Called first. An exception aborts the read. */
   onMeta?(meta: SnapshotMeta): void
-  /** The bytes of the records, and the records that they complete. */
+  /** Called with each chunk of state bytes and the records that the chunk completes. */
   onState?(bytes: Buffer, records: readonly SnapshotRecord[]): Promise<void> | void
 }
 
 /**
- * Reads an archive of Hanse to its end.
+ * Reads and verifies a Hanse snapshot archive.
  *
- * @throws SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN, SNAPSHOT_NEWER, SNAPSHOT_TOO_LARGE, and what the sink
- *   throws; what `source` throws
+ * @throws SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN, SNAPSHOT_NEWER, SNAPSHOT_TOO_LARGE, and errors from
+ *   the sink or `source`
  */
 export async function readArchive(source: AsyncIterable<Uint8Array>, sink: ArchiveSink = {}): Promise<SnapshotMeta> {
   const own = (meta: ArchiveMeta): SnapshotMeta => {
     if (isOwn(meta)) return meta
-    throw snapshotError('SNAPSHOT_FOREIGN', { reason: 'its records are of another format' })
+    throw snapshotError('SNAPSHOT_FOREIGN', { reason: 'its records have a different format' })
   }
   return own(await read(source, { onMeta: (meta) => sink.onMeta?.(own(meta)), onState: sink.onState }))
 }
 
 /**
- * Reads an archive to its end, also one of a Consul server, of whose records only the checksum is verified.
+ * Reads and verifies an archive from Hanse or Consul. For a Consul archive, only the checksum of the records is
+ * verified.
  *
- * @throws as `readArchive()`, except SNAPSHOT_FOREIGN for records of another format
+ * @throws the errors of `readArchive()`, except SNAPSHOT_FOREIGN for records in a different format
  */
 export function checkArchive(
   source: AsyncIterable<Uint8Array>,
@@ -65,8 +66,8 @@ async function read(source: AsyncIterable<Uint8Array>, sink: AnySink): Promise<A
   const bytes = new ByteQueue(gunzip)
   try {
     const meta = await readFiles(bytes, sink)
-    // The decompressor stops at the end of its stream, whatever follows.
-    if (gunzip.bytesWritten !== input.bytes) throw damaged('other bytes follow its end')
+    // The decompressor stops at the end of its stream and ignores any trailing bytes.
+    if (gunzip.bytesWritten !== input.bytes) throw damaged('it has trailing bytes')
     return meta
   } catch (error) {
     gunzip.destroy()
@@ -76,7 +77,7 @@ async function read(source: AsyncIterable<Uint8Array>, sink: AnySink): Promise<A
 
 interface Input {
   bytes: number
-  /** The first bytes, as many as `GZIP_MAGIC` has. */
+  /** The first bytes of the input, for comparison with `GZIP_MAGIC`. */
   first: Buffer
 }
 
@@ -98,7 +99,7 @@ function named(error: unknown, { first }: Input): unknown {
   if (first.length > 0 && !GZIP_MAGIC.subarray(0, first.length).equals(first)) {
     return snapshotError('SNAPSHOT_NO_ARCHIVE', {}, error)
   }
-  return damaged(code === 'Z_BUF_ERROR' ? 'it is cut' : messageOf(error))
+  return damaged(code === 'Z_BUF_ERROR' ? 'it is truncated' : messageOf(error))
 }
 
 async function readFiles(bytes: ByteQueue, sink: AnySink): Promise<ArchiveMeta> {
@@ -122,14 +123,14 @@ async function small(bytes: ByteQueue, name: string, limitBytes: number): Promis
   return content
 }
 
-/** @returns the sum of what was read */
+/** @returns the SHA-256 checksum of the state file */
 async function readState(bytes: ByteQueue, meta: ArchiveMeta, sink: AnySink): Promise<string> {
   const size = readTarHeader(await bytes.take(BLOCK_BYTES), STATE_FILE)
   if (size > MAX_STATE_BYTES)
     throw snapshotError('SNAPSHOT_TOO_LARGE', { what: STATE_FILE, limitBytes: MAX_STATE_BYTES })
   const sum = createHash('sha256')
   if (isOwn(meta)) {
-    if (size !== meta.Size) throw damaged(`${STATE_FILE} has ${size} bytes and ${META_FILE} says ${meta.Size}`)
+    if (size !== meta.Size) throw damaged(`${STATE_FILE} has ${size} bytes, but ${META_FILE} specifies ${meta.Size}`)
     const records = new RecordReader()
     for await (const chunk of bytes.chunks(size)) {
       sum.update(chunk)
@@ -148,7 +149,7 @@ async function expectEnd(bytes: ByteQueue): Promise<void> {
   let length = 0
   for await (const chunk of bytes.rest()) {
     length += chunk.length
-    if (length > MAX_END_BYTES || chunk.some((byte) => byte !== 0)) throw damaged('other files follow its last one')
+    if (length > MAX_END_BYTES || chunk.some((byte) => byte !== 0)) throw damaged('it contains unexpected extra files')
   }
-  if (length < 2 * BLOCK_BYTES) throw damaged('it is cut')
+  if (length < 2 * BLOCK_BYTES) throw damaged('it is truncated')
 }

@@ -18,23 +18,23 @@ export function sumsText(metaSum: string, stateSum: string): string {
   return `${metaSum}  ${META_FILE}\n${stateSum}  ${STATE_FILE}\n`
 }
 
-/** The records of a snapshot as bytes, with their checksum, which must be known before they are written. */
+/** A snapshot's encoded records and their checksum, which must be known before they are written. */
 export interface ArchiveState {
-  /** Gives the records, in as many bytes as the meta says. */
+  /** Yields the encoded records. Their total size must match the metadata. */
   readonly chunks: () => AsyncIterable<Buffer>
-  /** SHA-256 of them, in hex. */
+  /** Their SHA-256 checksum, in hex. */
   readonly sum: string
 }
 
 /**
- * The archive as a stream.
+ * Returns the archive as a stream.
  *
- * @param onEnd - told once when the stream is over, read to its end or not
+ * @param onEnd - called once when the stream closes, whether or not it was fully read
  */
 export function writeArchive(meta: SnapshotMeta, state: ArchiveState, wallMs: number, onEnd: () => void): Readable {
   const mtimeS = Math.floor(wallMs / MS_PER_S)
   const gzip = createGzip()
-  // An error reaches whoever reads the stream.
+  // Errors propagate to the stream's consumer.
   pipeline(Readable.from(tarOf(filesOf(meta, state), mtimeS)), gzip, () => onEnd())
   return gzip
 }

@@ -1,9 +1,9 @@
 /**
- * The bytes of a stream, taken by count.
+ * Reads exact byte counts from a chunked stream.
  */
 import { snapshotError } from './errors.ts'
 
-/** Reads exact numbers of bytes from a stream whose chunks end anywhere. */
+/** Reads exact numbers of bytes from a stream, regardless of chunk boundaries. */
 export class ByteQueue {
   readonly #source: AsyncIterator<Buffer>
   #rest: Buffer = Buffer.alloc(0)
@@ -22,11 +22,11 @@ export class ByteQueue {
     return done ? undefined : value
   }
 
-  /** The next `count` bytes, as they come. @throws SNAPSHOT_DAMAGED when there are not so many */
+  /** Yields the next `count` bytes in chunks. @throws SNAPSHOT_DAMAGED if the stream ends early */
   async *chunks(count: number): AsyncGenerator<Buffer> {
     for (let left = count; left > 0; ) {
       const chunk = await this.#next()
-      if (chunk === undefined) throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'it is cut' })
+      if (chunk === undefined) throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'it is truncated' })
       const part = chunk.subarray(0, left)
       this.#rest = chunk.subarray(part.length)
       left -= part.length
@@ -34,7 +34,7 @@ export class ByteQueue {
     }
   }
 
-  /** Returns the next `count` bytes in one piece, for counts that are known to be small. */
+  /** Returns the next `count` bytes as one buffer. Only for counts that are known to be small. */
   async take(count: number): Promise<Buffer> {
     const parts: Buffer[] = []
     for await (const part of this.chunks(count)) parts.push(part)

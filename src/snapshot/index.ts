@@ -1,6 +1,6 @@
 /**
- * snapshot/: the file that a whole datacenter is saved in. Written, checked and read as a stream, by servers and by the
- * command line; what the records mean is the state's.
+ * The snapshot file format, used to back up a whole datacenter. Servers and the CLI write, verify and read it as a
+ * stream; the state layer interprets the records.
  */
 export { checkArchive, readArchive } from './archive-reader.ts'
 export { writeArchive } from './archive-writer.ts'

@@ -1,12 +1,12 @@
 /**
- * How large the parts of a snapshot may be.
+ * Size limits for the parts of a snapshot.
  */
 
-/** All records of a datacenter, uncompressed: the largest file that a plain tar header can tell the size of. */
+/** Maximum uncompressed size of all records: the largest file size that a plain tar header can express. */
 export const MAX_STATE_BYTES = 8_589_934_591
-/** The largest meta.json, which holds names, an index and sizes. */
+/** Maximum size of meta.json, which holds names, an index and sizes. */
 export const MAX_META_BYTES = 65_536
 export const MAX_SUMS_BYTES = 4_096
-/** The limits of one record are the same as in the store (MAX_KEY_BYTES, MAX_TRANSACTION_BYTES there). */
+/** The per-record limits match the store's (MAX_KEY_BYTES, MAX_TRANSACTION_BYTES). */
 export const MAX_RECORD_KEY_BYTES = 16_384
 export const MAX_RECORD_BYTES = 1_048_576

@@ -1,26 +1,26 @@
 /**
- * meta.json: what a snapshot is of. Field names are those that Consul's snapshots have, where they say the same.
+ * The metadata file of a snapshot, meta.json. Fields with a Consul equivalent use Consul's names.
  */
 import { snapshotError } from './errors.ts'
 
-/** The version of the archive's form: names, order and meaning of its files. */
+/** The version of the archive layout: the names, order and meaning of its files. */
 export const ARCHIVE_VERSION = 1
-/** The format of state.bin; archives of other programs name another or none. */
+/** The format of state.bin. Archives from other software specify a different format or none. */
 const FORMAT = 'hanse-records'
 /** The term in meta.json, which Consul's tools expect. It is constant, because there are no Raft elections. */
 const TERM = 1
 
-/** What meta.json says in the archive of a Consul server too. `ID` is made from the term, the index and the time. */
+/** The meta.json fields shared with Consul's archives. `ID` is built from the term, the index and the time. */
 export interface ArchiveMeta {
   readonly Version: number
   readonly ID: string
   readonly Index: number
   readonly Term: number
-  /** Bytes of state.bin. */
+  /** The size of state.bin in bytes. */
   readonly Size: number
 }
 
-/** The content of our meta.json; `Records` is their number. */
+/** The contents of Hanse's meta.json. `Records` is the record count. */
 export interface SnapshotMeta extends ArchiveMeta {
   /** The version of the store's keys and records. */
   readonly Schema: number
@@ -28,23 +28,23 @@ export interface SnapshotMeta extends ArchiveMeta {
   readonly Records: number
 }
 
-/** What the maker of a snapshot knows about it; `metaOf` adds the rest. */
+/** The metadata that a snapshot's creator supplies. `metaOf` adds the rest. */
 export type SnapshotFacts = Pick<SnapshotMeta, 'Index' | 'Size' | 'Schema' | 'Datacenter' | 'Records'>
 
-/** Completes the facts with a version and an ID. @param wallMs - when the snapshot was taken */
+/** Adds the version and an ID to the supplied metadata. @param wallMs - when the snapshot was taken */
 export function metaOf(facts: SnapshotFacts, wallMs: number): SnapshotMeta {
   return { Version: ARCHIVE_VERSION, ID: `${TERM}-${facts.Index}-${Math.floor(wallMs)}`, Term: TERM, ...facts }
 }
 
-/** Writes meta.json, with the mark of the format by which `decodeMeta` knows archives of Hanse. */
+/** Encodes meta.json, with the format marker by which `decodeMeta` recognizes Hanse archives. */
 export function encodeMeta({ Version, ID, Index, Term, ...rest }: SnapshotMeta): Buffer {
   return Buffer.from(`${JSON.stringify({ Version, ID, Index, Term, ...rest, Format: FORMAT })}\n`)
 }
 
 /**
- * Reads meta.json and checks every field.
+ * Decodes meta.json and validates every field.
  *
- * @returns a SnapshotMeta where the archive is one of Hanse
+ * @returns a SnapshotMeta if the archive was created by Hanse
  * @throws SNAPSHOT_DAMAGED, SNAPSHOT_NEWER
  */
 export function decodeMeta(bytes: Buffer): ArchiveMeta {
@@ -52,12 +52,12 @@ export function decodeMeta(bytes: Buffer): ArchiveMeta {
   const count = (name: string): number => {
     const value = fields[name]
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
-    throw snapshotError('SNAPSHOT_DAMAGED', { reason: `"${name}" of meta.json is no whole number` })
+    throw snapshotError('SNAPSHOT_DAMAGED', { reason: `"${name}" in meta.json is not a non-negative integer` })
   }
   const text = (name: string): string => {
     const value = fields[name]
     if (typeof value === 'string') return value
-    throw snapshotError('SNAPSHOT_DAMAGED', { reason: `"${name}" of meta.json is no text` })
+    throw snapshotError('SNAPSHOT_DAMAGED', { reason: `"${name}" in meta.json is not a string` })
   }
   const Version = count('Version')
   if (Version > ARCHIVE_VERSION) {
@@ -74,7 +74,7 @@ export function decodeMeta(bytes: Buffer): ArchiveMeta {
   return own
 }
 
-/** Whether an archive holds records of Hanse. */
+/** Whether an archive contains Hanse records. */
 export const isOwn = (meta: ArchiveMeta): meta is SnapshotMeta => 'Records' in meta
 
 function fieldsOf(bytes: Buffer): Readonly<Record<string, unknown>> {
@@ -82,7 +82,7 @@ function fieldsOf(bytes: Buffer): Readonly<Record<string, unknown>> {
     const value: unknown = JSON.parse(bytes.toString('utf8'))
     if (typeof value === 'object' && value !== null) return Object.fromEntries(Object.entries(value))
   } catch {
-    // Refused like JSON that is no object.
+    // Rejected below, like JSON that is not an object.
   }
-  throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'meta.json is no JSON object' })
+  throw snapshotError('SNAPSHOT_DAMAGED', { reason: 'meta.json is not a JSON object' })
 }

@@ -1,13 +1,12 @@
 /**
- * state.bin: stored records one after another, each as two lengths (32 bits, big endian), key and value, in the order of
- * their keys.
+ * The format of state.bin: stored records in key order, each as two 32-bit big-endian lengths, the key and the value.
  *
- * Read as a stream of chunks that end anywhere; nothing larger than one record is held.
+ * It is read as a stream with arbitrary chunk boundaries, buffering at most one record.
  */
 import { snapshotError } from './errors.ts'
 import { MAX_RECORD_BYTES, MAX_RECORD_KEY_BYTES } from './limits.ts'
 
-/** One key of the store with its value, as it is stored. */
+/** A store key and its raw value. */
 export interface SnapshotRecord {
   readonly key: string
   readonly value: Uint8Array
@@ -19,7 +18,7 @@ export function recordBytes({ key, value }: SnapshotRecord): number {
   return FRAME_BYTES + Buffer.byteLength(key) + value.byteLength
 }
 
-/** Writes records in the format of state.bin. They must be in the order of their keys, or no reader takes them. */
+/** Encodes records in the state.bin format. They must be in key order, or readers reject them. */
 export function encodeRecords(records: readonly SnapshotRecord[]): Buffer {
   const bytes = Buffer.allocUnsafe(records.reduce((sum, record) => sum + recordBytes(record), 0))
   let at = 0
@@ -36,7 +35,7 @@ export function encodeRecords(records: readonly SnapshotRecord[]): Buffer {
 
 const damaged = (reason: string) => snapshotError('SNAPSHOT_DAMAGED', { reason })
 
-/** Takes state.bin in chunks and gives back its records; it refuses impossible lengths and keys out of order. */
+/** Decodes state.bin chunk by chunk. It rejects invalid lengths and out-of-order keys. */
 export class RecordReader {
   #rest: Buffer = Buffer.alloc(0)
   #last: Buffer = Buffer.alloc(0)
@@ -46,7 +45,7 @@ export class RecordReader {
     return this.#count
   }
 
-  /** The records that are whole with this chunk. Their values are views into it. @throws SNAPSHOT_DAMAGED */
+  /** Returns the records that this chunk completes. Their values are views into the chunk. @throws SNAPSHOT_DAMAGED */
   push(chunk: Buffer): SnapshotRecord[] {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     const records: SnapshotRecord[] = []
@@ -55,7 +54,7 @@ export class RecordReader {
       const keyBytes = bytes.readUInt32BE(at)
       const valueBytes = bytes.readUInt32BE(at + 4)
       if (keyBytes === 0 || keyBytes > MAX_RECORD_KEY_BYTES || keyBytes + valueBytes > MAX_RECORD_BYTES) {
-        throw damaged(`record ${this.#count + 1} has an impossible length`)
+        throw damaged(`record ${this.#count + 1} has an invalid length`)
       }
       const end = at + FRAME_BYTES + keyBytes + valueBytes
       if (end > bytes.length) break
@@ -78,7 +77,7 @@ export class RecordReader {
 
   /** Checks, after the last chunk, that nothing is missing. @throws SNAPSHOT_DAMAGED */
   end(records: number): void {
-    if (this.#rest.length > 0) throw damaged('its last record is cut')
-    if (this.#count !== records) throw damaged(`it has ${this.#count} records and says ${records}`)
+    if (this.#rest.length > 0) throw damaged('its last record is truncated')
+    if (this.#count !== records) throw damaged(`it has ${this.#count} records, but its metadata specifies ${records}`)
   }
 }

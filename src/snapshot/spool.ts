@@ -1,6 +1,7 @@
 /**
- * A file that holds a snapshot's records while they are gathered or checked: on disk, because they may be more than
- * memory holds, and without a name, because they hold keys and tokens. It is gone with its last user, however that ends.
+ * A temporary file for a snapshot's records while they are collected or verified. It is on disk because the records may
+ * not fit in memory, and unlinked because they contain keys and tokens. It disappears when it is closed or the process
+ * dies.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'
@@ -11,7 +12,7 @@ import { snapshotError } from './errors.ts'
 
 const CHUNK_BYTES = 262_144
 
-/** A temporary file without a name: records are appended, then read from the start, and `close()` frees the space. */
+/** An unlinked temporary file: append records, read them from the start, then `close()` to free the space. */
 export class Spool {
   readonly #directory: string
   readonly #file: FileHandle
@@ -38,7 +39,7 @@ export class Spool {
     return this.#bytes
   }
 
-  /** Appends synchronously, for a source of records that cannot wait. @throws SNAPSHOT_NO_SPACE */
+  /** Appends synchronously, for a record source that does not support backpressure. @throws SNAPSHOT_NO_SPACE */
   writeNow(bytes: Uint8Array): void {
     try {
       for (let at = 0; at < bytes.byteLength; ) at += writeSync(this.#file.fd, bytes, at, bytes.byteLength - at)
@@ -60,7 +61,7 @@ export class Spool {
     this.#bytes += bytes.byteLength
   }
 
-  /** All that was written, from the start; each chunk has memory of its own. */
+  /** Reads everything written so far, from the start. Each chunk is a separate allocation. */
   async *read(): AsyncGenerator<Buffer> {
     for (let at = 0; at < this.#bytes; ) {
       const chunk = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, this.#bytes - at))

@@ -1,11 +1,11 @@
 /**
- * What a snapshot holds, by type: how many records, and how many bytes.
+ * Summarizes a snapshot's contents: record counts and sizes by type.
  *
- * Types have the names that Consul's inspection gives to such records; a table that is not listed keeps its own name.
+ * Types are named as in Consul's `snapshot inspect`. A table that is not listed keeps its own name.
  */
 import { recordBytes, type SnapshotRecord } from './records.ts'
 
-/** The type of a record by how its key begins: a table's name, or for facts about the store the part below meta/. */
+/** Record types by key prefix: a table name, or `meta/` and the next segment for store metadata. */
 const TYPE_OF_TABLE: Readonly<Record<string, string>> = {
   nodes: 'Register',
   services: 'Register',
@@ -32,7 +32,7 @@ const TYPE_OF_TABLE: Readonly<Record<string, string>> = {
   'meta/state': 'SystemMetadata',
 }
 
-/** The table of a stored key; for the store's own facts, `meta/` and the part behind it. */
+/** Returns the table of a store key, or `meta/` and the next segment for store metadata. */
 export function tableOf(key: string): string {
   const parts = key.split('/', 2)
   return parts[0] === 'meta' ? parts.join('/') : (parts[0] ?? '')
@@ -44,14 +44,14 @@ export function typeOf(key: string): string {
   return TYPE_OF_TABLE[table] ?? table
 }
 
-/** How many records have one name in common, and how many bytes they take together. */
+/** The count and total size of the records in one group. */
 export interface Share {
   readonly name: string
   readonly count: number
   readonly bytes: number
 }
 
-/** Names with counts and sizes, the largest first. */
+/** Accumulates counts and sizes by name, and lists them largest first. */
 export class Shares {
   readonly #shares = new Map<string, { count: number; bytes: number }>()
 
@@ -74,11 +74,11 @@ export class Shares {
   }
 }
 
-/** Which keys of the KV store a summary lists, and how it groups them. */
+/** Selects and groups the KV keys that a summary lists. */
 export interface KvDetails {
-  /** Levels of directories that keys are gathered by. */
+  /** The directory depth at which keys are grouped. */
   readonly depth: number
-  /** Only keys that begin so. */
+  /** Includes only keys with this prefix. */
   readonly prefix: string
 }
 

@@ -1,8 +1,8 @@
 /**
- * Tar archives of plain files, one after another: a snapshot is one of three files with fixed names.
+ * A minimal tar reader and writer for regular files. A snapshot is a tar of three files with fixed names.
  *
- * Written here, because all that such an archive needs is one header for each file; and because a reader that knows
- * only those three cannot be led to any other: names with paths, links, devices, extensions are all refused alike.
+ * It is implemented here because such an archive needs only one header per file, and because a reader that accepts only
+ * those three names cannot be tricked: paths, links, devices and extensions are all rejected.
  *
  * Source: POSIX.1-2017, pax, "ustar Interchange Format".
  */
@@ -10,7 +10,7 @@ import { snapshotError } from './errors.ts'
 
 export const BLOCK_BYTES = 512
 const FILE_MODE = 0o600
-/** Where a header's fields begin, and how long they are. */
+/** The offset and length of each header field. */
 const FIELD = {
   name: [0, 100],
   mode: [100, 8],
@@ -24,7 +24,7 @@ const FIELD = {
   version: [263, 2],
 } as const
 
-/** How many zeros fill a file up to the next block. */
+/** Returns the number of zero bytes that pad a file to the next block. */
 export function paddingOf(size: number): number {
   return (BLOCK_BYTES - (size % BLOCK_BYTES)) % BLOCK_BYTES
 }
@@ -41,7 +41,7 @@ function checksumOf(header: Buffer): number {
 
 const octal = (value: number, digits: number): string => value.toString(8).padStart(digits, '0')
 
-/** The block before a file. @param mtimeS - seconds since 1970 */
+/** Builds a file's header block. @param mtimeS - seconds since 1970 */
 export function tarHeader(name: string, size: number, mtimeS: number): Buffer {
   const header = Buffer.alloc(BLOCK_BYTES)
   const put = ([at]: readonly [number, number], text: string) => header.write(text, at, 'latin1')
@@ -58,16 +58,16 @@ export function tarHeader(name: string, size: number, mtimeS: number): Buffer {
   return header
 }
 
-/** A file on its way into an archive. */
+/** A file to add to an archive. */
 export interface TarFile {
   /** At most 100 bytes, in ASCII. */
   readonly name: string
   readonly size: number
-  /** Gives as many bytes as `size` says. */
+  /** Yields exactly `size` bytes. */
   chunks(): Iterable<Buffer> | AsyncIterable<Buffer>
 }
 
-/** The bytes of an archive with these files, in their order. @param mtimeS - seconds since 1970 */
+/** Streams an archive of these files, in order. @param mtimeS - seconds since 1970 */
 export async function* tarOf(files: readonly TarFile[], mtimeS: number): AsyncGenerator<Buffer> {
   for (const file of files) {
     yield tarHeader(file.name, file.size, mtimeS)
@@ -77,7 +77,10 @@ export async function* tarOf(files: readonly TarFile[], mtimeS: number): AsyncGe
   yield END_OF_ARCHIVE
 }
 
-/** The size of a file, if this is the header of a plain file of that name. @throws SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN */
+/**
+ * Validates that a header describes a regular file with the wanted name, and returns its size. @throws
+ * SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN
+ */
 export function readTarHeader(header: Buffer, wanted: string): number {
   const text = ([at, length]: readonly [number, number]) => header.toString('latin1', at, at + length)
   const number = (field: readonly [number, number]) => {
@@ -85,14 +88,16 @@ export function readTarHeader(header: Buffer, wanted: string): number {
     return digits === undefined ? Number.NaN : Number.parseInt(digits, 8)
   }
   if (!text(FIELD.magic).startsWith('ustar'))
-    throw snapshotError('SNAPSHOT_FOREIGN', { reason: 'it is no tar archive' })
+    throw snapshotError('SNAPSHOT_FOREIGN', { reason: 'it is not a tar archive' })
   if (number(FIELD.checksum) !== checksumOf(header)) {
     throw snapshotError('SNAPSHOT_DAMAGED', { reason: `the header of "${wanted}" does not match its checksum` })
   }
   const name = text(FIELD.name).split('\0', 1)[0] ?? ''
   const plain = ['0', '\0'].includes(text(FIELD.type)) && Number.isSafeInteger(number(FIELD.size))
   if (name !== wanted || !plain) {
-    throw snapshotError('SNAPSHOT_FOREIGN', { reason: `${JSON.stringify(name)} is where the file "${wanted}" belongs` })
+    throw snapshotError('SNAPSHOT_FOREIGN', {
+      reason: `found ${JSON.stringify(name)} instead of the regular file "${wanted}"`,
+    })
   }
   return number(FIELD.size)
 }

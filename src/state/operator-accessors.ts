@@ -1,5 +1,5 @@
 /**
- * Accessors of the records about whole datacenters and their servers.
+ * Read and write accessors for datacenter-level records: federation states, autopilot settings and replication state.
  */
 import { type AutopilotConfig, CopyingTerm, type DataSet, type FederationState, type FollowedPrimary } from '#codec'
 import { autopilotKey, copyingTermKey, dataSetKey, followedPrimaryKey } from './operator-declarations.ts'
@@ -7,7 +7,7 @@ import type { Plan } from './plan.ts'
 import { values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
-/** Finds the mesh gateways that each datacenter has announced, by the datacenter's name. */
+/** Looks up each datacenter's announced mesh gateways by datacenter name. */
 export interface FederationStatesReader {
   get(datacenter: string): FederationState | undefined
   all(): readonly FederationState[]
@@ -15,13 +15,13 @@ export interface FederationStatesReader {
 
 export interface OperatorReads {
   readonly federationStates: FederationStatesReader
-  /** Returns undefined where nobody has set it. */
+  /** Returns undefined if it has never been set. */
   autopilotConfig(): AutopilotConfig | undefined
-  /** Returns the primary that a secondary datacenter follows, or undefined before it has reached one. */
+  /** Returns the primary that this secondary replicates from, or undefined before the first contact. */
   followedPrimary(): FollowedPrimary | undefined
-  /** Returns the index at which a server last began to copy the primary; 0 where none has. */
+  /** Returns the index at which a server last started replicating from the primary, or 0 if none has. */
   copyingSince(): number
-  /** Returns undefined while no server has begun with this data. */
+  /** Returns undefined until the first server has initialized the data set. */
   dataSet(): DataSet | undefined
 }
 
@@ -32,7 +32,7 @@ export interface OperatorWrites {
   putAutopilotConfig(config: AutopilotConfig): boolean
   putFollowedPrimary(followed: FollowedPrimary): boolean
   putDataSet(dataSet: DataSet): boolean
-  /** Notes that a server begins to copy the primary: copyingSince() is the index of this transaction then. */
+  /** Starts a new replication term. copyingSince() then returns the index of this transaction. */
   beginCopying(): void
 }
 

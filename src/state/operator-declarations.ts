@@ -1,6 +1,6 @@
 /**
- * Tables about whole datacenters: the mesh gateways of each; and, with one record each, what is done about dead servers here,
- * which primary is copied, by which server, and which data the servers share.
+ * Declares the datacenter-level tables: federation states, and single-record tables for the autopilot configuration,
+ * the replicated primary, the replication term and the data set ID.
  */
 import { AutopilotConfig, CopyingTerm, DataSet, FederationState, FollowedPrimary } from '#codec'
 import { joinKey } from './keys.ts'

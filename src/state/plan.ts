@@ -1,10 +1,10 @@
 /**
- * What a write will commit, gathered while its work runs: changes, which are tried out in the tables and taken back at the end,
- * their stored bytes, and the conditions for them.
+ * The write plan: the changes, encoded values and commit conditions that are collected while a write's callback runs.
+ * Changes are applied tentatively to the tables and rolled back afterwards.
  *
- * Each key is written on the condition that it is as it was seen. Deletions in bulk (a node with all that is on it, a tree of
- * keys) may be more than one transaction holds; then they are committed alone, and the work runs again on what is left. So
- * nothing may be deleted in bulk that the same work has read in order to write it elsewhere.
+ * Every key is written by compare-and-set against the revision that was read. A bulk deletion (a node with its
+ * children, a KV tree) may exceed one transaction. It is then committed in rounds, and the callback runs again on what
+ * remains. A callback must therefore not bulk-delete records that it has read in order to write them elsewhere.
  */
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type Transaction, type Write } from '#store'
 import { stateError } from './errors.ts'
@@ -13,19 +13,19 @@ import type { Row, Table } from './table.ts'
 import type { Tables } from './tables.ts'
 import type { RecordVersion, Topic } from './watches.ts'
 
-/** How many keys one round of a bulk deletion deletes; it leaves room in the transaction for what goes with them. */
+/** Maximum keys per round of a bulk deletion. It leaves room in the transaction for the accompanying keys. */
 const MAX_ROUND_KEYS = 96
-/** Most bytes of keys and values in a round; a larger record is a round of its own. */
+/** Maximum bytes of keys and values per round. A larger record gets a round to itself. */
 const MAX_ROUND_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_KEY_BYTES
 
-/** What slots and guards hold: only their revision counts. */
+/** The placeholder value of tombstone slots and guards. Only their revision matters. */
 const MARK = { value: Buffer.from([1]) }
 const DELETED = { value: null }
 
-/** Thrown through the work when a round of a bulk deletion is full. */
+/** Thrown to abort the callback when a round of a bulk deletion is full. */
 const ROUND_FULL = Symbol('round full')
 
-/** The bytes to store and the record that they are; slots and guards have none. */
+/** The encoded value and its decoded record. Tombstone slots and guards have no record. */
 type Stored = Pick<Write, 'value' | 'record'>
 
 interface Planned extends Stored {
@@ -35,11 +35,11 @@ interface Planned extends Stored {
 /** A transaction that is ready for the store, with the keys that it locks in the WriteGate. */
 export interface PlannedTransaction {
   readonly transaction: Transaction
-  /** The work has to run again after it. */
+  /** Whether the callback must run again after this transaction. */
   readonly partial: boolean
-  /** Keys that nobody else may write meanwhile. */
+  /** Keys that no other write may change until the commit. */
   readonly exclusive: readonly string[]
-  /** All keys of the transaction, including those that the work relies on. */
+  /** All keys of the transaction, including those that are only compared. */
   readonly keys: readonly string[]
 }
 
@@ -52,11 +52,11 @@ interface PlanOptions {
 interface PutOptions {
   /** The CreateIndex that a renamed node keeps. */
   readonly inherit?: number | undefined
-  /** Whether the change is one of many, which may be more than one transaction holds. */
+  /** Whether the change is part of a bulk change that may span several transactions. */
   readonly bulk?: boolean
 }
 
-/** Used for one write after the other, because the WriteTx that works on it is costly to make. */
+/** Collects one write's changes. The instance is reused across writes, because its WriteTx is expensive to create. */
 export class Plan {
   #resumed = false
   #whole = false
@@ -65,15 +65,15 @@ export class Plan {
   #writes = new Map<string, Planned>()
   #bulk = new Map<string, Planned>()
   #conditions = new Map<string, number>()
-  /** Conditions of the whole write. Many writes may share them, so writers do not take turns there. */
+  /** ACL preconditions of the whole write. Many writes share them, so these keys are not locked in the WriteGate. */
   #grounds: readonly RecordVersion[] = []
-  /** Maps each record that was there before to the slots of the lists that it has left. */
+  /** For each changed existing record, the tombstone slots of the lists that it has left. */
   #tombstones = new Map<string, () => Iterable<string>>()
   #undo: (() => void)[] = []
-  /** Bytes of all that a round would commit by now, or a little more. */
+  /** An upper estimate of the current round's size in bytes. */
   #roundBytes = 0
   #roundFull = false
-  /** Whether the changes being made must be in one round. */
+  /** Whether the current changes must be committed in the same round. */
   #together = false
   #over = true
 
@@ -82,12 +82,12 @@ export class Plan {
   }
 
   /**
-   * Begins anew, with nothing planned.
+   * Resets the plan for a new write.
    *
-   * @param revision - what records show as theirs until they are committed
-   * @param resumed - whether a round of the same work was committed before
-   * @param whole - nothing may be committed in rounds: all of it or none
-   * @param grounds - records that must be as they are here at the commit
+   * @param revision - the provisional revision of uncommitted records
+   * @param resumed - whether an earlier round of the same write was committed
+   * @param whole - commit everything in one transaction, never in rounds
+   * @param grounds - records that must be unchanged at the commit
    */
   begin(tables: Tables, revision: number, { resumed = false, whole = false, grounds = [] }: PlanOptions = {}): void {
     this.#grounds = grounds
@@ -95,7 +95,8 @@ export class Plan {
     this.#revision = revision
     this.#resumed = resumed
     this.#whole = whole
-    // Not by clear(): V8 links what a Map held to what it holds next, so all plans would outlive the young generation.
+    // Not clear(): V8 links a cleared Map's old storage to its new storage, so every plan would survive the young
+    // generation.
     this.#writes = new Map()
     this.#conditions = new Map()
     if (this.#bulk.size > 0) this.#bulk = new Map()
@@ -110,12 +111,12 @@ export class Plan {
     return this.#resumed
   }
 
-  /** Deletions in bulk to try at a time: one more than fit, to see whether any are left. */
+  /** How many bulk deletions to attempt at a time: one more than fits, to detect whether any remain. */
   get bulkLimit(): number {
     return 1 + (this.#whole ? MAX_TRANSACTION_KEYS : MAX_ROUND_KEYS)
   }
 
-  /** The index that records have until they are committed. */
+  /** The provisional index of uncommitted records. */
   get pendingIndex(): number {
     return this.#revision + this.#tables.base
   }
@@ -130,7 +131,7 @@ export class Plan {
     return this.#undo.length > 0
   }
 
-  /** A point read must still hold at the commit. */
+  /** Tracks a point read as a commit condition. */
   see({ record }: Topic): void {
     if (record) this.#rely(record.key, record.revision)
   }
@@ -142,12 +143,12 @@ export class Plan {
     }
   }
 
-  /** Whether a record is written on the condition that it is not there. */
+  /** Whether this write creates the record, on the condition that it does not exist. */
   creates<T extends object>(table: Table<T>, key: string): boolean {
     return this.#writes.get(table.storedKey(key))?.expect === 0
   }
 
-  /** Makes the commit fail when another write has touched this guard since. */
+  /** Makes the commit fail if another write has touched this guard in the meantime. */
   relyOnGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
     const revision = this.#tables.guards.revisionOf(name)
@@ -156,13 +157,13 @@ export class Plan {
     else this.#conditions.set(key, revision)
   }
 
-  /** Makes writes fail that rely on this guard; any number may touch it at a time. */
+  /** Makes concurrent writes that rely on this guard fail. Any number of writes may touch a guard concurrently. */
   touchGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
     this.#write(this.#writes, key, MARK, this.#conditions.get(key) ?? this.#writes.get(key)?.expect)
   }
 
-  /** Touches a guard that only one transaction may touch at a time. */
+  /** Touches a guard exclusively: only one of several concurrent transactions succeeds. */
   takeGuard(name: string): void {
     this.touchGuard(name)
     this.relyOnGuard(name)
@@ -182,7 +183,8 @@ export class Plan {
     const isThere = (wanted: T) => old?.inherited === inherited && isSameRecord(old.value, wanted)
     if (isThere(given)) return false
     const { bytes, record } = table.encode(given, key, inherited)
-    // What was given may say the same in another way, as a list that is missing or empty.
+    // Compare again after normalization, which can make equivalent forms equal, such as a missing list and an empty
+    // one.
     if (isThere(record)) return false
     const created =
       old && 'CreateIndex' in old.value ? Number(old.value.CreateIndex) - this.#tables.base : this.#revision
@@ -192,7 +194,7 @@ export class Plan {
     return true
   }
 
-  /** Deletes a record. `bulk`: it is one of many. @returns whether it was there */
+  /** Deletes a record. `bulk` marks it as part of a bulk deletion. @returns whether it existed */
   delete<T extends object>(table: Table<T>, key: string, bulk = false): boolean {
     const old = table.get(key)
     if (old === undefined) return false
@@ -201,7 +203,7 @@ export class Plan {
     return true
   }
 
-  /** Makes small changes in bulk that are committed in one round, or not at all. */
+  /** Makes a small group of bulk changes that are committed atomically in one round. */
   together(changes: () => void): void {
     this.#together = true
     changes()
@@ -209,7 +211,7 @@ export class Plan {
     this.#endFullRound()
   }
 
-  /** Where a change is planned; the round ends before one in bulk that it has no room for. */
+  /** Selects the map for a change, first ending the round if a bulk change does not fit. */
   #placeFor(bulk: boolean | undefined, stored: string, bytes: Buffer | null): Map<string, Planned> {
     if (!bulk || this.#whole) return this.#writes
     const own = Buffer.byteLength(stored) + (bytes?.byteLength ?? 0)
@@ -219,7 +221,7 @@ export class Plan {
   }
 
   #endFullRound(): void {
-    // What it relies on is committed with the round, and counted against the same limit.
+    // Conditions are committed with the round and count against the same limit.
     if (this.#bulk.size === 0 || this.#together) return
     if (this.#bulk.size + this.#conditions.size + this.#grounds.length >= MAX_ROUND_KEYS) this.#endRound()
   }
@@ -242,7 +244,7 @@ export class Plan {
     const before = this.#writes.get(storedKey) ?? this.#bulk.get(storedKey)
     this.#write(into, storedKey, stored, before ? before.expect : (old?.revision ?? 0))
     if (before || old === undefined) return
-    // The final record decides which slots are left; until then these count towards the size of the round.
+    // The record's final state determines its tombstones. Until then, these count towards the round's size.
     this.#tombstones.set(storedKey, () => table.tombstones(old, table.get(key)))
     if (into === this.#bulk) this.#addTombstones(into, table.tombstones(old, next))
   }
@@ -251,12 +253,12 @@ export class Plan {
     for (const slot of slots) into.set(this.#tables.left.keyOf(slot), MARK)
   }
 
-  /** Whether the work was ended because a round is full, by what it threw. */
+  /** Whether `thrown` is the signal that a round is full. */
   endedByRound(thrown: unknown): boolean {
     return this.#roundFull && thrown === ROUND_FULL
   }
 
-  /** Takes everything back, so that the tables are what the store says. The plan is over. */
+  /** Rolls back all tentative changes, so that the tables match the store again, and closes the plan. */
   rollback(): void {
     for (const [key, tombstones] of this.#tombstones) {
       this.#addTombstones(this.#bulk.has(key) ? this.#bulk : this.#writes, tombstones())
@@ -266,7 +268,7 @@ export class Plan {
     this.#over = true
   }
 
-  /** Returns what to commit, or undefined where nothing is to be written. */
+  /** Returns the transaction to commit, or undefined if there is nothing to write. */
   transaction(): PlannedTransaction | undefined {
     const whole = this.#fitted(this.#bulk.size === 0 ? this.#writes : new Map([...this.#bulk, ...this.#writes]))
     if (whole.size === 0) return undefined
@@ -292,8 +294,8 @@ export class Plan {
   }
 
   /**
-   * Fits changes that cannot be parted into one transaction: where they are too many, one record takes the place of all
-   * tombstones.
+   * Fits indivisible changes into one transaction. If there are too many keys, a single catch-all tombstone replaces
+   * the individual ones.
    */
   #fitted(writes: Map<string, Planned>): Map<string, Planned> {
     if (this.#bulk.size > 0 || writes.size <= MAX_TRANSACTION_KEYS) return writes
@@ -310,7 +312,7 @@ export class Plan {
   }
 }
 
-/** Some tables are written one record at a time, because records are validated against each other. */
+/** Serializes writes to a table whose records are validated against each other. */
 export function oneAtATime(plan: Plan, table: 'config-entries' | 'virtual-addresses', changed: boolean): boolean {
   if (changed) plan.takeGuard(table)
   return changed

@@ -1,6 +1,6 @@
 /**
- * Prepared queries: what a ReadTx shows of them, what a WriteTx does with them. One that names a session is there only as
- * long as the session; a guard keeps that over servers, as for locks.
+ * Read (ReadTx) and write (WriteTx) accessors for prepared queries. A query bound to a session is deleted with that
+ * session. As for locks, a guard key enforces this across servers.
  */
 import { foldCase } from '#base'
 import type { PreparedQuery } from '#codec'
@@ -11,10 +11,10 @@ import { sessionKey } from './session-declarations.ts'
 import type { Tables } from './tables.ts'
 import type { Topic } from './watches.ts'
 
-/** Finds prepared queries by ID, or by name in any case. */
+/** Looks up prepared queries by ID or by case-insensitive name. */
 export interface PreparedQueriesReader {
   get(id: string): PreparedQuery | undefined
-  /** Returns the query or template of exactly that name; '' is the name of the template for all names. */
+  /** Returns the query or template with exactly this name. The catch-all template has the name ''. */
   byName(name: string): PreparedQuery | undefined
   /** Sorted by ID. */
   all(): readonly PreparedQuery[]
@@ -69,7 +69,7 @@ export function preparedQueryWrites(plan: Plan): PreparedQueryWrites {
         const name = foldCase(query.Name)
         const others = preparedQueries.bucket('name', name)?.map((row) => row.key) ?? []
         if (others.some((other) => other !== key)) throw stateError('STATE_NAME_TAKEN', { name: query.Name })
-        // Two servers cannot give one name to two queries at a time.
+        // Prevents two servers from concurrently giving the same name to two queries.
         if (others.length === 0) plan.takeGuard(`${preparedQueries.name}:${name}`)
       }
       return plan.put(preparedQueries, key, query)
@@ -78,7 +78,7 @@ export function preparedQueryWrites(plan: Plan): PreparedQueryWrites {
   }
 }
 
-/** Deletes the prepared queries that name a session. This is called before the session is deleted. */
+/** Deletes the prepared queries bound to a session. Call it before deleting the session. */
 export function deleteQueriesOfSession(plan: Plan, session: string): void {
   const { preparedQueries } = plan.tables()
   plan.relyOnGuard(queriesGuard(session))

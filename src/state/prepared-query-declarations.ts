@@ -1,5 +1,5 @@
 /**
- * The table of prepared queries. Their names are compared without regard to case, as DNS asks for them.
+ * Declares the prepared query table. Names are case-insensitive, because they are looked up through DNS.
  */
 import { foldCase } from '#base'
 import { PreparedQuery } from '#codec'
@@ -19,7 +19,7 @@ export const preparedQueriesTable: TableDeclaration<PreparedQuery> = {
   slots: () => ['prepared-queries'],
 }
 
-/** Whether a query is known by a name; a template for all names has the empty one. */
+/** Whether a query is indexed by name. The catch-all template is indexed under the empty name. */
 export function hasName({ Name, Template }: Pick<PreparedQuery, 'Name' | 'Template'>): boolean {
   return Name !== '' || Template.Type !== ''
 }

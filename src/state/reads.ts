@@ -1,5 +1,6 @@
 /**
- * The accessors of a ReadTx over the tables, family by family. Each names its topic to `see` before it reads.
+ * Assembles a ReadTx from the accessors of each table family. Every accessor registers its watch topic with `see`
+ * before reading.
  */
 import { aclReads } from './acl-accessors.ts'
 import { caReads } from './ca-accessors.ts'

@@ -1,8 +1,9 @@
 /**
- * Stored records as JSON for those who inspect a snapshot: as the API shows them, completed from their keys, and without secrets.
+ * Renders stored records as JSON for snapshot inspection: in their API form, with fields recovered from their keys, and
+ * with secrets redacted.
  *
- * Hidden are tokens' secrets, private keys and credentials of auth methods, wherever they stand, so that reading a listing gives
- * nobody more rights. The values of the key/value store are shown.
+ * Token secrets, private keys and auth method credentials are redacted at any depth, so that the output grants no
+ * permissions. KV values are shown.
  */
 import type { Content } from '#store'
 import { decodeHeader, HEADER_KEY } from './index-base.ts'
@@ -10,7 +11,9 @@ import { firstPart } from './keys.ts'
 import { Tables } from './tables.ts'
 
 const HIDDEN = '<hidden>'
-/** Names of fields in lower case without underscores, because free-form ones (`private_key`) are spelled in many ways. */
+/**
+ * Secret field names, in lower case without underscores, because free-form fields (`private_key`) have many spellings.
+ */
 const SECRETS: ReadonlySet<string> = new Set([
   'secretid',
   'keypem',
@@ -22,12 +25,12 @@ const SECRETS: ReadonlySet<string> = new Set([
 ])
 const isSecret = (name: string): boolean => SECRETS.has(name.toLowerCase().replaceAll('_', ''))
 
-/** Turns stored records into JSON texts in which secrets are hidden. */
+/** Converts stored records to JSON with secrets redacted. */
 export class RecordJson {
   readonly #tables = new Tables(0)
 
   /**
-   * The JSON text of a record; only key and size if its table is not known to this version.
+   * Returns a record's JSON, or only its key and size if this release does not know its table.
    *
    * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER
    */
@@ -41,7 +44,7 @@ export class RecordJson {
     if (key === HEADER_KEY) return decodeHeader(value)
     const record = this.#tables.json(key, value)
     if (record === undefined) return { Key: key, Bytes: value.byteLength }
-    // An instance does not say on which node it is.
+    // A service record does not contain its node name, so take it from the key.
     const [table = '', rest = ''] = key.split(/\/(.*)/s, 2)
     return table === 'services' ? { Node: firstPart(rest), Service: record } : record
   }

@@ -1,42 +1,43 @@
 /**
- * Records as they are stored: the msgpack of their shape, without what the store knows better.
+ * Encodes and decodes stored records: the msgpack of their schema, without the indexes that the store tracks.
  *
- * ModifyIndex is the revision of the key and CreateIndex the one that made it, so both are stored as 0; a CreateIndex
- * that was inherited (a renamed node) is stored as it is. A record that cannot be read is an error with its name.
+ * ModifyIndex and CreateIndex derive from the key's mod and create revisions, so both are stored as 0. An inherited
+ * CreateIndex (of a renamed node) is stored as it is. A record that cannot be decoded gives an error with its table and
+ * key.
  */
 import { messageOf } from '#base'
 import { decode, encode, type Json, type Kind } from '#codec'
 import { stateError } from './errors.ts'
 
-/** How records of a table are stored, and which fields they all have. */
+/** The codec of a table's records, and the fields that they all have. */
 export interface RecordShape<T> extends Kind<T> {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** The fields that the state sets, on shapes that have them. */
+/** The index fields that the state sets on schemas that have them. */
 interface Indexes {
   readonly CreateIndex?: number
   readonly ModifyIndex?: number
 }
 
-/** The bytes to store. `createIndex`: 0 unless it was inherited. */
+/** Encodes a record for storage. `createIndex` is 0 unless it was inherited. */
 export function encodeRecord<T extends object>(shape: RecordShape<T>, record: T, createIndex: number): Buffer {
   return encode(shape, withIndexes(shape, record, { CreateIndex: createIndex, ModifyIndex: 0 }))
 }
 
-/** A copy with these indexes; the record itself where its shape has none. */
+/** Returns a copy with these indexes, or the record itself if its schema has no indexes. */
 export function withIndexes<T extends object>(shape: RecordShape<T>, record: T, indexes: Indexes): T {
-  // Not by spreading, which is slow where one line copies records of all shapes.
+  // Not a spread, which is slow at a call site that sees records of every type.
   return 'ModifyIndex' in shape.fields ? Object.assign({}, record, indexes) : record
 }
 
-/** JSON of a stored record without the indexes, which the store knows and the record does not. */
+/** Removes the index fields from a stored record's JSON, because their stored values are meaningless. */
 export function withoutIndexes(json: Json): Json {
   if (typeof json !== 'object' || json === null) return json
   return Object.fromEntries(Object.entries(json).filter(([name]) => name !== 'CreateIndex' && name !== 'ModifyIndex'))
 }
 
-/** The CreateIndex of a record, 0 where its shape has none. */
+/** Returns a record's CreateIndex, or 0 if its schema has none. */
 export function createIndexOf(record: object): number {
   return 'CreateIndex' in record && typeof record.CreateIndex === 'number' ? record.CreateIndex : 0
 }
@@ -55,7 +56,7 @@ export function decodeRecord<T extends object>(
   }
 }
 
-/** Whether two records say the same, besides the indexes, which the store knows better. */
+/** Whether two records are equal, ignoring their indexes. */
 export function isSameRecord<T extends object>(one: T, other: T): boolean {
   for (const name in one) {
     if (name !== 'CreateIndex' && name !== 'ModifyIndex' && !isSame(one[name], other[name])) return false
@@ -63,7 +64,7 @@ export function isSameRecord<T extends object>(one: T, other: T): boolean {
   return true
 }
 
-/** Whether two parts of records are equal. The order of keys does not count: they are stored sorted. */
+/** Deep equality of record fields. Key order is ignored, because keys are stored sorted. */
 function isSame(one: unknown, other: unknown): boolean {
   if (Object.is(one, other)) return true
   if (!hasParts(one) || !hasParts(other) || Array.isArray(one) !== Array.isArray(other)) return false
@@ -80,7 +81,7 @@ function hasParts(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null
 }
 
-/** Freezes a record and all within, but byte strings, which JavaScript cannot freeze. */
+/** Deep-freezes a record, except for byte arrays, which JavaScript cannot freeze. */
 export function deepFreeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || Object.isFrozen(value)) return value
   if (!Array.isArray(value)) return Object.freeze(freezeParts(value))
@@ -88,7 +89,7 @@ export function deepFreeze<T>(value: T): T {
   return Object.freeze(value)
 }
 
-/** Freezes all within a record, and not the record itself: one that is frozen takes long to copy. */
+/** Deep-freezes a record's fields but not the record itself, because a frozen object is slow to copy. */
 export function freezeParts<T extends object>(record: T): T {
   for (const name in record) {
     const part = record[name]

@@ -1,9 +1,10 @@
 /**
- * The state as stored records: dumped as of one index, and prepared to replace everything.
+ * Snapshot support: dumps the stored records as of one index, and prepares dumped records for a restore.
  *
- * A dump has the stored bytes, so it fits any engine and machine. A restore adapts what belongs to the store that it goes into:
- * the data set stays and notes where its content began, the base of the indexes is such that none goes back, everything missing
- * counts as just deleted, and serial numbers of certificates go on far above those that may have been used since the dump.
+ * A dump contains the stored bytes, so it works with any engine and machine. A restore adapts it to the target store:
+ * the data set ID is preserved and records the content's origin, the index base is set so that no index decreases,
+ * every missing record counts as just deleted, and certificate serial numbers skip far past any that may have been
+ * issued since the dump.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { DataSet, UNKNOWN_ORIGIN } from '#codec'
@@ -23,16 +24,16 @@ import { decodeRecord, encodeRecord } from './records.ts'
 import { Slots } from './slots.ts'
 import { Tables } from './tables.ts'
 
-/** Serial numbers that a restore leaves out: more than an authority signs between a snapshot and its restore. */
+/** Serial numbers skipped by a restore: more than a CA can issue between a snapshot and its restore. */
 const SKIPPED_SERIALS = 1_000_000_000
 
-/** What a dump was taken of: the index that it shows, and the schema of its records. */
+/** The index and schema version of a dump. */
 export interface Dumped {
   readonly index: number
   readonly schema: number
 }
 
-/** Hands over all records of the store to `onRecords`, in the order of their keys. */
+/** Streams all records of the store to `onRecords`, in key order. */
 export async function dump(engine: Engine, onRecords: (records: readonly Content[]) => void): Promise<Dumped> {
   let header = { schema: SCHEMA, indexBase: 0 }
   const { revision } = await engine.load((records) => {
@@ -42,11 +43,14 @@ export async function dump(engine: Engine, onRecords: (records: readonly Content
   return { index: Math.max(1, revision + header.indexBase), schema: header.schema }
 }
 
-/** Whether this version can hold a record: what it refuses may not be restored. */
+/** Validates that this release can load a record. A record that fails must not be restored. */
 export class RecordCheck {
   readonly #tables = new Tables(0)
 
-  /** One of an earlier schema is rewritten when it is loaded. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER */
+  /**
+   * A record with an earlier schema is accepted, because it is migrated on load. @throws STATE_RECORD_CORRUPT,
+   * STATE_SCHEMA_NEWER
+   */
   check({ key, value }: Content): void {
     if (key === HEADER_KEY) decodeHeader(value)
     else if (isOld(key)) this.#tables.json(key, value)
@@ -58,10 +62,10 @@ const DATA_SET_KEY = `${dataSetTable.name}/${dataSetKey}`
 const ALL_LEFT_KEY = new Slots('left').keyOfEvery
 
 /**
- * Yields dumped records as they are to be stored, with this store's own facts in the place of the dump's.
+ * Yields the dumped records ready for storage, with the dump's store metadata replaced by this store's.
  *
- * @param header - the store's: its schema, and what is added to revisions to make indexes
- * @param dataSet - which data there is now; undefined where there is none: then it becomes what was dumped
+ * @param header - this store's schema version and index base
+ * @param dataSet - the current data set; if undefined, the dump's data set is adopted
  */
 export async function* restored(
   records: AsyncIterable<readonly Content[]>,
@@ -79,7 +83,7 @@ export async function* restored(
   for await (const batch of records) {
     const next: Content[] = []
     for (const record of batch) {
-      // Both come before the data set, by the order of keys.
+      // Both records sort before the data set record.
       if (record.key === AUTHORITY_KEY) authority = authorityIn(record)
       if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
         lacksRootKey = Boolean(rootsIn(record).Roots?.length)
@@ -114,8 +118,8 @@ const authorityIn = ({ value }: Content): StoredAuthority =>
 const rootsIn = ({ value }: Content): StoredRoots => decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
 
 /**
- * Whether a dump has the key of the root in force, as that of a primary has. Everybody may read roots: with them alone, a dump
- * could be made to pass for that of another datacenter, and its secondaries would follow.
+ * Whether a dump contains the active root's private key, as a primary's dump does. Roots are public, so without this
+ * check a forged dump could impersonate another datacenter, whose secondaries would then replicate from it.
  */
 export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | undefined): boolean {
   const [root, another] = Roots?.filter(({ Active }) => Active) ?? []
@@ -123,7 +127,7 @@ export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | 
   try {
     const certificate = new X509Certificate(root.RootCert)
     const isItself = certificate.fingerprint.toLowerCase() === root.ID.toLowerCase()
-    // Only a signature shows it: checkPrivateKey() believes the public half that a key's file states.
+    // Only a signature proves possession: checkPrivateKey() trusts the public key embedded in the key file.
     const text = Buffer.from(root.ID)
     return isItself && verify('sha256', text, certificate.publicKey, sign('sha256', text, authority.KeyPEM))
   } catch {

@@ -1,8 +1,10 @@
 /**
- * The list of services: names and the tags of their instances, kept so that it changes only when one of these does.
+ * The list of service names and their tags, maintained incrementally so that watches fire only when a name or tag
+ * changes.
  *
- * The order of tags is that of the instances, so it is made anew for a name whose instances changed, and compared. How often
- * each spelling and tag occurs is counted: then it takes as many instances as have all of them, mostly one.
+ * Tags are ordered by instance, so a service's tags are recomputed and compared whenever its instances change.
+ * Occurrences of each spelling and tag are counted, so that the scan can stop once it has seen them all, usually after
+ * one instance.
  */
 import { foldCase } from '#base'
 import type { NodeService } from '#codec'
@@ -16,9 +18,9 @@ export const NAMES_TOPIC = 'service-names'
 
 export class ServiceNames {
   readonly #services: Table<NodeService>
-  /** Maps a folded name to the spellings in use and their tags. */
+  /** Maps a case-folded name to the spellings in use and their tags. */
   readonly #tags = new Map<string, Names>()
-  /** How many instances have a spelling, or a tag under it, by folded name. */
+  /** For each case-folded name, the number of instances with each spelling and with each tag. */
   readonly #counts = new Map<string, Map<string, number>>()
   readonly #suspects = new Set<string>()
   #list: Names | undefined
@@ -28,7 +30,7 @@ export class ServiceNames {
     this.#services = services
   }
 
-  /** Notes a changed instance for update(). */
+  /** Marks a changed instance's service as dirty for update(). */
   suspect(old: Row<NodeService> | undefined, next: Row<NodeService> | undefined): void {
     const sameList =
       old && next && old.value.Service === next.value.Service && sameTags(old.value.Tags ?? [], next.value.Tags ?? [])
@@ -50,7 +52,7 @@ export class ServiceNames {
     if (counts.size === 0) this.#counts.delete(name)
   }
 
-  /** Called once all changes are in the table. @returns whether the list changed */
+  /** Call it after all changes are in the table. @returns whether the list changed */
   update(index: number): boolean {
     if (this.#suspects.size === 0) return false
     let changed = false
@@ -69,12 +71,12 @@ export class ServiceNames {
     return changed
   }
 
-  /** Sets the least index of the list. */
+  /** Raises the list's index to at least `index`. */
   raise(index: number): void {
     this.#index = Math.max(this.#index, index)
   }
 
-  /** @param total - how many spellings and tags there are, where that is known: no more are looked for */
+  /** @param total - the number of distinct spellings and tags, if known; the scan stops once it has found them all */
   #tagsOf(name: string, total = Number.POSITIVE_INFINITY): Names | undefined {
     const rows = this.#services.bucket('name', name)
     if (rows === undefined || rows.size === 0) return undefined
@@ -98,7 +100,7 @@ export class ServiceNames {
     return this.#list
   }
 
-  /** The list as the table is now, with what a write is trying out. */
+  /** Computes the list from the table, including a write's tentative changes. */
   tryList(): Names {
     const names = new Set([...this.#services.rows].map(({ value }) => foldCase(value.Service)))
     return sortedList([...names].map((name) => this.#tagsOf(name) ?? new Map()))

@@ -1,10 +1,10 @@
 /**
- * Sessions and locks: what a ReadTx shows of them, what a WriteTx does with them, and how sessions end.
+ * Read (ReadTx) and write (WriteTx) accessors for sessions and KV locks, including session invalidation.
  *
- * Two things hold after every transaction, whichever server wrote it: a key that is locked is locked by a session that
- * is there, and the node and checks of a session are there and not critical. Over keys that one transaction does not
- * name, guards keep them: who makes a session touches the guard of its node's sessions, who takes a lock the guard of
- * that session's locks; who ends sessions relies on both being untouched.
+ * Two invariants hold after every transaction on any server: a locked key's session exists, and a session's node and
+ * checks exist and are not critical. Guard keys enforce them for keys that a transaction does not compare. Creating a
+ * session touches its node's sessions guard, acquiring a lock touches the session's locks guard, and invalidating
+ * sessions requires both guards to be unchanged.
  */
 import type { DirEntry, Session } from '#codec'
 import { checkKey, instanceKey, nodeKey } from './catalog-declarations.ts'
@@ -29,11 +29,11 @@ export interface SessionsReader {
   /** For a session with a TTL, this changes with every renewal. */
   renewal(id: string): SessionRenewal | undefined
   renewals(): readonly SessionRenewal[]
-  /** IDs of sessions that hold a lock, whether they are there or not. */
+  /** IDs of all sessions that hold a lock, including sessions that no longer exist. */
   holders(): readonly string[]
 }
 
-/** Finds the keys that may not be locked yet because a session that held them has ended. */
+/** Looks up keys under a lock-delay, which cannot be locked yet because their holder's session was invalidated. */
 export interface LockDelaysReader {
   get(key: string): LockDelay | undefined
   /** Sorted by the bytes of the keys. */
@@ -48,20 +48,22 @@ export interface SessionReads {
 export interface SessionWrites {
   /** @throws STATE_MISSING_NODE, STATE_MISSING_CHECK, STATE_CHECK_CRITICAL */
   putSession(session: Session): boolean
-  /** Starts the TTL anew. @returns the session, undefined where there is none */
+  /** Resets the session's TTL. @returns the session, or undefined if it does not exist */
   renewSession(id: string): Session | undefined
   /**
-   * Ends a session: its locks are released, or their keys deleted, and may not be taken again until the delay is over; the
-   * prepared queries that name it are deleted. This takes several transactions where one cannot hold all locks.
+   * Invalidates a session: releases its locks or deletes their keys, starts their lock-delays, and deletes the prepared
+   * queries bound to it. Uses several transactions if the locks do not fit in one.
    */
   endSession(id: string): boolean
-  /** Releases the locks of a session that does not exist; only a server that knows no sessions leaves any. */
+  /** Releases the locks of a nonexistent session. Only a server without session support leaves such locks behind. */
   releaseLocksOf(id: string): boolean
-  /** Locks a key for `entry.Session` and puts it. @returns false where another holds it, or the delay is not over */
+  /**
+   * Locks a key for `entry.Session` and writes it. @returns false if another session holds it or a lock-delay is active
+   */
   lockKv(entry: DirEntry): boolean
-  /** Releases a key that `entry.Session` holds and puts it. @returns false where that session does not hold it */
+  /** Unlocks a key held by `entry.Session` and writes it. @returns false if that session does not hold it */
   unlockKv(entry: DirEntry): boolean
-  /** Lets a key be locked again. */
+  /** Ends a key's lock-delay. */
   deleteLockDelay(key: string): boolean
 }
 
@@ -151,7 +153,7 @@ export function sessionWrites(plan: Plan): SessionWrites {
   }
 }
 
-/** The lock-delay of a session that sets none. */
+/** The default lock-delay of a session. */
 export const DEFAULT_LOCK_DELAY_NS = 15_000_000_000
 
 function putSession(plan: Plan, session: Session): boolean {
@@ -177,7 +179,7 @@ function endSession(plan: Plan, { key, value }: Row<Session>): void {
   const { sessions, sessionRenewals } = plan.tables()
   releaseLocks(plan, key, value)
   deleteQueriesOfSession(plan, key)
-  // A session without its renewals would never end by time.
+  // A session without its renewal record would never expire.
   plan.together(() => {
     plan.delete(sessionRenewals, key, true)
     plan.delete(sessions, key, true)
@@ -189,7 +191,7 @@ function releaseLocks(plan: Plan, session: string, how: Pick<Session, 'Behavior'
   plan.relyOnGuard(locksGuard(session))
   const held = [...(kv.bucket('session', session) ?? [])]
   for (const { key, value } of held) {
-    // First, so that no round ends with the key released and the delay missing.
+    // Write the delay first, so that no round commits the release without it.
     if (how.LockDelay > 0) plan.put(lockDelays, key, LockDelay.of({ Key: key, DelayNs: how.LockDelay }), { bulk: true })
     if (how.Behavior === 'delete') plan.delete(kv, key, true)
     else plan.put(kv, key, { ...value, Session: '' }, { bulk: true })
@@ -197,19 +199,22 @@ function releaseLocks(plan: Plan, session: string, how: Pick<Session, 'Behavior'
   return held.length > 0
 }
 
-/** Ends what depended on a check that goes or turns critical. Called before the check is written. */
+/**
+ * Invalidates the sessions that depend on a check that is being deleted or turning critical. Call it before writing the
+ * check.
+ */
 export function endSessionsOfCheck(plan: Plan, node: string, check: string): void {
   plan.relyOnGuard(sessionsGuard(node))
   for (const row of [...(plan.tables().sessions.bucket('check', check) ?? [])]) endSession(plan, row)
 }
 
-/** Ends the sessions that depend on any check of a service instance. */
+/** Invalidates the sessions that depend on any check of a service instance. */
 export function endSessionsOfInstance(plan: Plan, node: string, serviceId: string): void {
   const checks = plan.tables().checks.bucket('instance', instanceKey(node, serviceId)) ?? []
   for (const { key } of [...checks]) endSessionsOfCheck(plan, nodeKey(node), key)
 }
 
-/** Ends the sessions of a node that is removed. */
+/** Invalidates the sessions of a node that is being deleted. */
 export function endSessionsOfNode(plan: Plan, node: string): void {
   plan.relyOnGuard(sessionsGuard(node))
   for (const row of [...(plan.tables().sessions.bucket('node', node) ?? [])]) endSession(plan, row)
@@ -243,7 +248,7 @@ function unlockKv(plan: Plan, entry: DirEntry): boolean {
   return true
 }
 
-/** The key of the session that an entry names. @throws STATE_SESSION_MISSING */
+/** Returns the record key of an entry's session. @throws STATE_SESSION_MISSING */
 function holderOf(plan: Plan, { Session: id }: DirEntry): string {
   if (id === '') throw stateError('STATE_SESSION_MISSING', {})
   const key = sessionKey(id)

@@ -1,9 +1,9 @@
 /**
- * The tables of sessions: the sessions, when each was renewed, and the keys that nobody may lock yet.
+ * Declares the session tables: sessions, session renewals and lock-delays.
  *
- * A renewal is a record of its own, so that it moves neither the session's index nor wakes those who wait for it. A lock-delay
- * says how long, not until when: its end is timed by the leader's own clock, which removes the record. Deleted records share one
- * tombstone for each table: finer ones would not be worth their keys.
+ * A renewal is a separate record, so that it does not change the session's index or wake blocking queries. A lock-delay
+ * stores a duration rather than a deadline: the leader times it with its own clock and then deletes the record. Each
+ * table has a single tombstone slot, because finer ones would not be worth the extra keys.
  */
 import { foldCase } from '#base'
 import { Session, string, struct, uint } from '#codec'
@@ -12,7 +12,7 @@ import type { TableDeclaration } from './table.ts'
 
 export const sessionKey = (id: string): string => joinKey('sessions', foldCase(id))
 
-/** Returns the IDs of the checks that end a session when they turn critical. */
+/** Returns the IDs of the checks that invalidate a session when they turn critical. */
 export function checksOfSession({ NodeChecks, ServiceChecks, Checks }: Session): readonly string[] {
   return [...new Set([...(NodeChecks ?? []), ...(Checks ?? []), ...(ServiceChecks ?? []).map(({ ID }) => ID)])]
 }
@@ -31,7 +31,9 @@ export const sessionsTable: TableDeclaration<Session> = {
   slots: () => ['sessions'],
 }
 
-/** Records that a session with a TTL was renewed; it is made with the session and counted up by every renewal. */
+/**
+ * Tracks the renewals of a session with a TTL. It is created with the session, and each renewal increments its count.
+ */
 export const SessionRenewal = struct('SessionRenewal', {
   ID: string,
   TTL: string,
@@ -49,7 +51,7 @@ export const sessionRenewalsTable: TableDeclaration<SessionRenewal> = {
   slots: () => ['session-renewals'],
 }
 
-/** A key whose lock an ended session held. */
+/** The lock-delay of a key whose holder's session was invalidated. */
 export const LockDelay = struct('LockDelay', {
   Key: string,
   DelayNs: uint,

@@ -1,36 +1,37 @@
 /**
- * Tombstones, which are what is left of deleted records: a fixed number of slots, each with the revision of the last deletion
+ * Tombstones and guards, kept in a fixed number of hash slots. A tombstone slot holds the revision of the last deletion
  * that hashed to it.
  *
- * An answer's index must not go back when the record that had the highest one is deleted, or leaves what was asked for
- * (a check that turns critical leaves the passing ones). So each deletion writes a small key `meta/left/<slot>` in its
- * own transaction; the revision of that key is all there is to it. The index of a topic is the higher of what is
- * there and of its slot: the same on every server and after every restart. Two topics may share a slot; then a
- * deletion from one raises the index of the other, which wakes nobody and costs an idle poll at worst.
+ * A query's index must not decrease when the record with the highest index is deleted or stops matching (a check that
+ * turns critical leaves the passing list). Each deletion therefore also writes a small key `meta/left/<slot>` in the
+ * same transaction, and only that key's revision matters. A topic's index is the maximum of its records' indexes and
+ * its slot's, so it is the same on every server and after every restart. If two topics share a slot, a deletion from
+ * one raises the other's index; this fires no watch and costs at most one extra poll.
  *
- * Guards work alike: a key `meta/guard/<slot>` that a transaction touches so that another one can notice.
+ * Guards work the same way: a transaction touches `meta/guard/<slot>` so that a concurrent transaction can detect the
+ * conflict.
  */
 import { META_PREFIX } from '#store'
 
 /**
- * This key raises every slot at once: for a transaction without room for all its tombstones, and for a restore, after which
- * anything missing may just have been deleted.
+ * The catch-all key, which raises every slot. Used by a transaction with no room for all its tombstones, and by a
+ * restore, after which any missing record may just have been deleted.
  */
 const EVERY_SLOT = 'all'
 
-/** The number of slots of each sort; it bounds both memory and the keys in the store. */
+/** The number of slots of each type. It bounds both memory use and the number of store keys. */
 export const SLOT_COUNT = 4096
 
 const SLOT_BITS = 12
 
-/** FNV-1a over UTF-16 units, folded: part of the stored format, so it must never change. */
+/** FNV-1a over UTF-16 code units, XOR-folded. Part of the storage format, so it must never change. */
 function slotOf(name: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
   return ((hash >>> 0) ^ (hash >>> SLOT_BITS)) & (SLOT_COUNT - 1)
 }
 
-/** The slots of one sort in memory: `left` for tombstones, `guard` for guards. */
+/** The in-memory slots of one type: `left` for tombstones, `guard` for guards. */
 export class Slots {
   readonly #prefix: string
   readonly #revisions = new Float64Array(SLOT_COUNT)
@@ -66,7 +67,7 @@ export class Slots {
     if (revision > (this.#revisions[slot] ?? 0)) this.#revisions[slot] = revision
   }
 
-  /** Takes over a stored key; false if it is none of these. */
+  /** Applies a stored key. Returns false if it is not one of these slots. */
   take(key: string, revision: number): boolean {
     if (!this.has(key)) return false
     const text = key.slice(this.#prefix.length)

@@ -1,10 +1,11 @@
 /**
- * Rows in the order of their keys, in chunks: inserting moves at most one chunk, whatever the number of rows.
+ * A sorted list of rows, stored in chunks so that an insert moves at most one chunk regardless of list size.
  *
- * A list that is loaded in order fills its chunks; a small one is a single array, and one that has never had a second row has none.
+ * Rows loaded in order fill their chunks completely. A small list is a single array, and a list that has only ever had
+ * one row uses no array.
  */
 
-/** The most rows that a chunk may have; a fuller one is split in two. */
+/** Maximum rows per chunk. A larger chunk is split in two. */
 export const MAX_CHUNK_ROWS = 128
 
 export interface Ordered {
@@ -13,11 +14,13 @@ export interface Ordered {
 }
 
 export class SortedRows<R extends Ordered> {
-  /** The chunks, or the only row: most lists have one, and arrays around it would be most of their memory. */
+  /**
+   * The chunks, or the only row. Most lists have one row, and wrapping it in arrays would take most of their memory.
+   */
   #held: R[][] | R
   /**
-   * An order between each chunk and the next: above all of the one, and at most the first of the other. Searching these touches a
-   * quarter of the memory that asking the chunks does.
+   * A separator key between each pair of chunks: above every key of the first, and at most the lowest key of the
+   * second. Searching these touches a quarter of the memory that searching the chunks would.
    */
   #bounds: string[] | undefined
   #size: number
@@ -41,7 +44,7 @@ export class SortedRows<R extends Ordered> {
     if (bounds === undefined) return 0
     let low = 0
     let high = bounds.length
-    // A load puts rows in order.
+    // Fast path: a load inserts rows in order.
     if ((bounds[high - 1] ?? '') <= order) return high
     while (low < high) {
       const middle = (low + high) >>> 1
@@ -77,7 +80,7 @@ export class SortedRows<R extends Ordered> {
     if (chunk.length > MAX_CHUNK_ROWS) this.#split(at, chunk, position)
   }
 
-  /** Splits in the middle, but at the end when rows come in order, so that chunks stay full. */
+  /** Splits in the middle, or at the end for in-order inserts so that chunks stay full. */
   #split(at: number, chunk: R[], position: number): void {
     const next = chunk.splice(position === chunk.length - 1 ? position : chunk.length >>> 1)
     this.#chunks.splice(at + 1, 0, next)

@@ -1,8 +1,8 @@
 /**
- * State: the tables of one datacenter in memory, derived from the store's stream of changes.
+ * The state store: one datacenter's in-memory tables, derived from the store's change stream.
  *
- * Reads are synchronous and see whole batches only. A write runs its work against the tables, commits what the work
- * wants on the condition that nothing it relied on has changed, and runs it again where something has.
+ * Reads are synchronous and see only complete batches. Writes use optimistic concurrency: the callback runs against the
+ * tables, its changes are committed on the condition that nothing it read has changed, and it is retried on a conflict.
  */
 
 import type { Clock, Logger, Metrics } from '#base'
@@ -19,9 +19,9 @@ import { WriteGate } from './write-gate.ts'
 import { WriteOutages } from './write-outages.ts'
 import { createWrites } from './write-tx.ts'
 
-/** Writes under way, waiting for their turn or for the store; a further one is refused with STATE_BUSY. */
+/** Maximum pending writes, whether waiting for a key or for the store. Further writes are rejected with STATE_BUSY. */
 export const MAX_WRITES = 4096
-/** Times a write is tried while other servers change the same keys. */
+/** Maximum attempts of a write that conflicts with other servers. */
 export const MAX_WRITE_ATTEMPTS = 32
 
 export interface StateOptions {
@@ -30,21 +30,26 @@ export interface StateOptions {
   readonly log: Logger
   readonly metrics: Metrics
   readonly datacenter: string
-  /** No index will be below this one: the highest that clients saw before a restore or a change of engine. */
+  /** The minimum index: the highest index that clients saw before a restore or an engine change. */
   readonly indexFloor?: number
 }
 
-/** What a write's work returned, and the index at which its changes can be read. */
+/** The return value of a write's callback, and the index at which its changes are visible. */
 export interface Written<T> {
   readonly value: T
-  /** The index of what was written; the current one where nothing had to be. */
+  /** The index of the write, or the current index if nothing was written. */
   readonly index: number
 }
 
 export interface WriteOptions {
-  /** Commits all of it in one transaction, and refuses what would need several (STORE_TRANSACTION_TOO_LARGE). */
+  /**
+   * Commits everything in one transaction, and rejects a write that would need several (STORE_TRANSACTION_TOO_LARGE).
+   */
   readonly whole?: boolean
-  /** The watch of the reading that allowed this work: the single records that it read must be unchanged at the commit. */
+  /**
+   * The watch of the read that authorized this write. The individual records that it read must be unchanged at the
+   * commit.
+   */
   readonly grounds?: Watch | undefined
 }
 
@@ -59,13 +64,13 @@ interface Run<T> {
   readonly planned: PlannedTransaction | undefined
 }
 
-/** A run that may be committed: its keys are held until they are released. Or one that has to wait for a key. */
+/** The result of one attempt: either ready to commit, with its keys locked until `release`, or blocked on a key. */
 interface Turn<T> extends Run<T> {
   readonly release: (() => void) | undefined
   readonly blockedBy: string | undefined
 }
 
-/** The one way to a datacenter's data: `read()` and `write()` hand a transaction to a function. */
+/** The only access to a datacenter's data. `read()` and `write()` pass a transaction to a callback. */
 export class State {
   readonly datacenter: string
   readonly #engine: Engine
@@ -76,18 +81,18 @@ export class State {
   readonly #outages: WriteOutages
   readonly #reads: ReadTx
   readonly #plan: Plan
-  /** Handed to the work of every write; its changes go into the plan. */
+  /** The transaction passed to every write callback. Its changes go into the plan. */
   readonly #writing: WriteTx
-  /** Topics of the read that is running; undefined between reads. */
+  /** The topics of the current read, or undefined between reads. */
   #seen: Map<string, Topic> | undefined
   #restores = 0
   #writes = 0
-  /** A write's work is running: the tables hold what it tries out. */
+  /** True while a write callback is running and the tables hold its tentative changes. */
   #trying = false
   #closing: Promise<void> | undefined
   #onIdle = () => {}
 
-  /** Loads the tables. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and what the engine throws */
+  /** Loads the tables. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and engine errors */
   static async open(options: StateOptions): Promise<State> {
     const state = new State(options)
     await state.#follower.start()
@@ -116,27 +121,27 @@ export class State {
     })
   }
 
-  /** This grows with every restore, since what was read before may belong to another history. */
+  /** The number of restores so far. After a restore, earlier reads may belong to a different history. */
   get restores(): number {
     return this.#restores
   }
 
-  /** Calls back, until cancelled, after each restore, when the tables hold what was restored. */
+  /** Calls back after each restore, once the tables hold the restored data, until cancelled. */
   onRestored(callback: () => void): () => void {
     return this.#follower.onReplaced(callback)
   }
 
-  /** Hands over everything that is stored, as it is stored, as of one index. See Engine.load(). */
+  /** Streams all raw stored records as of one index. See Engine.load(). */
   dump(onRecords: (records: readonly Content[]) => void): Promise<Dumped> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
     return dump(this.#engine, onRecords)
   }
 
   /**
-   * Replaces everything by a dump, made here or elsewhere, and resolves when the tables hold it. All indexes are then above those
-   * that were shown here, and above `index`: the one it was dumped at.
+   * Replaces all data with a dump from any server, and resolves when the tables hold it. All indexes are then above any
+   * that this state has returned, and above `index`, the index of the dump.
    *
-   * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, what `records` throws, and what Engine.replaceAll() throws
+   * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and errors from `records` or Engine.replaceAll()
    */
   async restore(records: AsyncIterable<readonly Content[]>, index: number): Promise<void> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
@@ -146,22 +151,24 @@ export class State {
     await this.#follower.applied(revision)
   }
 
-  /** Whether the store has the schema of an earlier release still, which that release can read. */
+  /** Whether the store still has an earlier schema version, which the earlier release can read. */
   get isOfEarlierSchema(): boolean {
     return this.#follower.schema < SCHEMA
   }
 
-  /** Gives the store the schema of this release. From then on earlier ones refuse to open it, and say why. */
+  /**
+   * Raises the store's schema version to this release's. Earlier releases then fail to open it, with an explanation.
+   */
   raiseSchema(): Promise<void> {
     return this.#follower.raiseSchema()
   }
 
-  /** Highest index applied; never goes back. */
+  /** The highest applied index. It never decreases. */
   get index(): number {
     return this.#follower.index
   }
 
-  /** Runs a query and notes what it reads. Reads may be nested; each has its own topics. */
+  /** Runs a query and tracks the topics that it reads. Reads may be nested, and each tracks its own topics. */
   read<T>(query: (tx: ReadTx) => T): Reading<T> {
     if (this.#trying) throw stateError('STATE_NESTED', {})
     const outer = this.#seen
@@ -178,12 +185,12 @@ export class State {
   }
 
   /**
-   * Runs `work` until what it wants is committed, and resolves once that is durable and applied here. The work may run several
-   * times, so it has no effects but its writes. An error, or a result without writes, counts only once everything that any server
-   * has answered is applied here: else the work may have missed another server's latest write.
+   * Runs `work` until its changes are committed, and resolves once they are durable and applied locally. `work` may run
+   * several times, so it must have no side effects other than its writes. If it throws or writes nothing, that outcome
+   * is accepted only after a barrier, because it may have missed another server's latest write.
    *
-   * @throws what the work throws (nothing is written then); STATE_BUSY, STATE_WRITE_CONFLICT, STATE_GROUNDS_CHANGED, and what the
-   *   engine throws
+   * @throws any error from `work` (nothing is written); STATE_BUSY, STATE_WRITE_CONFLICT, STATE_GROUNDS_CHANGED, and
+   *   engine errors
    */
   async write<T>(work: (tx: WriteTx) => T, options: WriteOptions = {}): Promise<Written<T>> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
@@ -204,7 +211,7 @@ export class State {
   async #tryUntilDone<T>(work: (tx: WriteTx) => T, { whole = false, grounds }: WriteOptions): Promise<Written<T>> {
     let resumed = false
     let caughtUp = false
-    // The work has not seen what arrived after it began, whether or not anyone had to wait for it.
+    // The callback has not seen changes that arrived after it started, whether or not the barrier had to wait for them.
     const mustRunAgain = async (begunAt: number) => {
       if (caughtUp) return false
       caughtUp = true
@@ -215,7 +222,7 @@ export class State {
       const begunAt = this.#follower.revision
       let turn: Turn<T>
       try {
-        // The first round was allowed; the rest goes on without grounds.
+        // The first round was authorized, so later rounds run without the ACL preconditions.
         const how = { whole, resumed, grounds: resumed ? undefined : grounds }
         turn = this.#runOnce(work, how, conflicts > 0)
         while (turn.blockedBy !== undefined) {
@@ -253,16 +260,16 @@ export class State {
   }
 
   /**
-   * Runs the work, and holds the keys it wants unless somebody else does.
+   * Runs the callback and locks its keys, unless another write holds one of them.
    *
-   * @param turnOf - the key whose turn it has waited for
+   * @param turnOf - the key that this write has just waited for
    */
   #runOnce<T>(work: (tx: WriteTx) => T, how: RunOptions, holdAll: boolean, turnOf?: string): Turn<T> {
     try {
       const { outcome, planned } = this.#run(work, how)
       const blockedBy = planned && this.#gate.blockedBy(planned.keys, turnOf)
       if (planned === undefined || blockedBy !== undefined) return { outcome, planned, release: undefined, blockedBy }
-      // After a conflict also keys that it only relies on: else other writers could keep it from ever succeeding.
+      // After a conflict, also lock keys that are only compared. Otherwise other writers could starve this write.
       const held = holdAll ? planned.keys : planned.exclusive
       this.#gate.hold(held)
       return { outcome, planned, release: () => this.#gate.release(held), blockedBy }
@@ -288,7 +295,7 @@ export class State {
     return { outcome, planned: plan.transaction() }
   }
 
-  /** @returns the revision, undefined on a conflict; then everything that led to it is applied here */
+  /** @returns the revision, or undefined on a conflict, after the conflicting changes have been applied locally */
   async #commit({ transaction }: PlannedTransaction): Promise<number | undefined> {
     const startedMs = this.#clock.nowMs()
     let result: CommitResult | undefined
@@ -298,7 +305,7 @@ export class State {
       // Named as in Consul, for its dashboards.
       this.#metrics.sample('consul.raft.commitTime', this.#clock.nowMs() - startedMs)
     } catch (error) {
-      // A restore in between is a conflict like any other: the work runs again, on what was restored.
+      // Treat a concurrent restore as an ordinary conflict: the callback runs again on the restored data.
       if (!storeError.is(error, 'STORE_REPLACED')) {
         this.#outages.failed(error)
         throw error
@@ -306,7 +313,7 @@ export class State {
     }
     if (result?.ok) {
       this.#metrics.count('consul.raft.apply')
-      // With SQLite it is applied already, and even an await of nothing costs each write a step.
+      // With SQLite the change is already applied, and even a no-op await would cost each write a microtask.
       if (result.revision > this.#follower.revision) await this.#follower.applied(result.revision)
       return result.revision
     }
@@ -315,14 +322,20 @@ export class State {
     return undefined
   }
 
-  /** Waits until everything that any server answered before this call is applied here; resolves to the index. */
+  /**
+   * A barrier for consistent reads: waits until every write acknowledged by any server before this call is applied
+   * locally, and returns the index.
+   */
   async consistent(): Promise<number> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
     await this.#follower.applied(await this.#engine.barrier())
     return this.index
   }
 
-  /** Refuses further writes, answers those under way, ends the stream. The engine stays open: it is the caller's. */
+  /**
+   * Rejects further writes, waits for pending ones, and closes the stream. The engine belongs to the caller and stays
+   * open.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing

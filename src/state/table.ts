@@ -1,10 +1,10 @@
 /**
- * A table: rows by key, buckets of rows by secondary index, and the topics of both.
+ * An in-memory table: rows by key, buckets of rows by secondary index, and watch topics for both.
  *
- * Declared by name, key, shape and indexes; everything else (stored form, topics, the index of what is no longer there)
- * follows. `set()` changes rows and buckets only; `touch()` and `leave()` say at which index they changed, so that a
- * write can try its changes out and take them back without a trace. Most writes look at single records only, so what is
- * tried out comes into the buckets when one is read.
+ * A table is declared by its name, key, schema and indexes, from which its stored form, topics and tombstones are
+ * derived. `set()` changes only rows and buckets, while `touch()` and `leave()` record the index of the change, so a
+ * write can apply changes tentatively and roll them back without a trace. Most writes read only single records, so
+ * tentative changes are applied to the buckets lazily, when a bucket is read.
  */
 import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
@@ -14,47 +14,49 @@ import type { Slots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { Topic } from './watches.ts'
 
-/** A record in memory, with its place in the table and the revisions that its indexes are made from. */
+/** An in-memory record, with its key and the revisions from which its indexes are derived. */
 export interface Row<T> {
   readonly key: string
   readonly order: string
   /** The record, which is frozen. */
   readonly value: T
-  /** The revision that wrote it last; with the base added, this is its ModifyIndex. */
+  /** The revision of the last write. Adding the index base gives the ModifyIndex. */
   readonly revision: number
   /** The CreateIndex as stored, which is 0 unless it was inherited. */
   readonly inherited: number
-  /** A service instance with its node and its checks, as it was last read; until one of these changes. */
+  /** A memoized service instance with its node and checks. Invalidated when any of them changes. */
   instance: CheckServiceNode | undefined
 }
 
 export interface IndexDeclaration<T> {
-  /** Returns the values under which the record is found. */
+  /** Returns the values under which the record is indexed. */
   of(record: T, key: string): readonly string[]
-  /** The slot of a value, by name: where a coarser one than its own will do, a deletion writes fewer keys. */
+  /** Returns the name of a value's tombstone slot. A coarser slot lets a deletion write fewer keys. */
   slot?(value: string): string
-  /** The name of a second list of the same rows, for those who read more of them than the first one shows. */
+  /** The name of a second watch topic over the same buckets, for queries that also read related records. */
   readonly wider?: string
 }
 
 export interface TableDeclaration<T extends object> {
-  /** The table's name, as it stands in the stored keys. */
+  /** The table's name, as used in store keys. */
   readonly name: string
   readonly shape: RecordShape<T>
-  /** Whether the record may stand under this key; what is stored otherwise is corrupt. */
+  /** Whether the record matches its key. A stored record that does not is corrupt. */
   fits(record: T, key: string): boolean
   readonly indexes: Readonly<Record<string, IndexDeclaration<T>>>
-  /** Slots that a departed record leaves its index in: first that of the record, by default one of its own. */
+  /**
+   * The tombstone slots that a deleted record raises. The first is the record's own; by default it is a dedicated slot.
+   */
   slots?(key: string): readonly string[]
   /** Returns a decoded record in a form that takes less memory. */
   compact?(record: T): T
 }
 
-/** The rows under one value of an index. */
+/** The rows with one value of a secondary index. */
 class Bucket<T> extends SortedRows<Row<T>> {
-  /** Highest index that changed what is read through it; undefined since a load, until it is asked for. */
+  /** The highest index at which the bucket's query result changed. Undefined after a load, until first requested. */
   index: number | undefined
-  /** The same of the wider list. */
+  /** The same for the wider topic. */
   widerIndex: number | undefined
 
   constructor(first: Row<T>, index: number | undefined) {
@@ -70,7 +72,7 @@ interface Index<T> {
   readonly buckets: Map<string, Bucket<T>>
 }
 
-/** What is read of the buckets of an index under one name. */
+/** A named view of an index's buckets, with its own change index. */
 interface List<T> {
   readonly of: Index<T>
   readonly changed: 'index' | 'widerIndex'
@@ -78,21 +80,24 @@ interface List<T> {
 
 interface TableOptions<T> {
   readonly slots: Slots
-  /** What is added to a revision to make an index. */
+  /** Added to a revision to form an index. */
   readonly base: number
-  /** Hears of every row that comes or goes, tried out or real. */
+  /** Called for every row that is added or removed, tentatively or permanently. */
   readonly onSet?: ((row: Row<T>) => void) | undefined
-  /** The highest index of a row and of what a list shows with it; by default that of the row. */
+  /**
+   * Returns the highest index of a row and of the related records that a list includes. Defaults to the row's own
+   * index.
+   */
   readonly lastChange?: ((row: Row<T>, list: string) => number) | undefined
 }
 
-/** Where the topics that changed are collected, and at which index. */
+/** Collects the topics that a batch changed, along with the batch's index. */
 export interface Touch {
   readonly index: number
   readonly revision: number
-  /** This is undefined while loading, when nobody waits yet. */
+  /** Undefined during a load, when there are no watches yet. */
   readonly touched?: Set<string>
-  /** Adds the prefixes of a key that somebody waits for. */
+  /** Adds the watched prefixes of a key. */
   touchPrefixes?(table: string, key: string): void
 }
 
@@ -105,7 +110,7 @@ export class Table<T extends object> {
   readonly #lastChange: NonNullable<TableOptions<T>['lastChange']>
   readonly #rows = new Map<string, Row<T>>()
   readonly #sorted = new SortedRows<Row<T>>()
-  /** What a write tries out and no list shows yet, while there is such. A key without a row is deleted. */
+  /** Tentative changes that have not been applied to the lists yet, if any. A key without a row is a deletion. */
   #tried: Map<string, Row<T> | undefined> | undefined
   readonly #indexes: readonly Index<T>[]
   readonly #lists = new Map<string, List<T>>()
@@ -145,7 +150,7 @@ export class Table<T extends object> {
     return this.#lists.get(list)?.of.buckets.get(value)
   }
 
-  /** The values of an index that rows stand under. */
+  /** Returns the values of an index that have at least one row. */
   valuesOf(index: string): readonly string[] {
     this.listTried()
     const buckets = this.#lists.get(index)?.of.buckets ?? new Map<string, Bucket<T>>()
@@ -156,23 +161,23 @@ export class Table<T extends object> {
     return `${this.name}/${key}`
   }
 
-  /** The record that stored bytes are. @throws STATE_RECORD_CORRUPT */
+  /** Decodes a stored record. @throws STATE_RECORD_CORRUPT */
   decode(key: string, bytes: Uint8Array): T {
     const { shape, compact } = this.declaration
     const decoded = decodeRecord(shape, this.name, key, bytes)
     if (!this.declaration.fits(decoded, key)) {
-      throw stateError('STATE_RECORD_CORRUPT', { table: this.name, key, reason: 'it is stored under another key' })
+      throw stateError('STATE_RECORD_CORRUPT', { table: this.name, key, reason: 'it is stored under the wrong key' })
     }
     return freezeParts(compact ? compact(decoded) : decoded)
   }
 
-  /** The bytes to store, and the record as every reader of them will see it. `inherited`: see Row. */
+  /** Returns the encoded bytes, and the record as decoding those bytes yields it. For `inherited`, see Row. */
   encode(record: T, key: string, inherited: number): { bytes: Buffer; record: T } {
     const bytes = encodeRecord(this.declaration.shape, record, inherited)
     return { bytes, record: this.decode(key, bytes) }
   }
 
-  /** The row that a decoded record makes. */
+  /** Creates a row from a decoded record and sets its indexes. */
   stamp(record: T, key: string, createRevision: number, revision: number): Row<T> {
     const inherited = createIndexOf(record)
     const indexes = {
@@ -184,9 +189,9 @@ export class Table<T extends object> {
   }
 
   /**
-   * Shows a row, or that there is none, until it is taken back.
+   * Tentatively sets or deletes a row until it is rolled back.
    *
-   * @param undo - gets what takes it back; all of it is to be called at once, in reverse order
+   * @param undo - collects the rollback functions, which must all be called together in reverse order
    */
   tryOut(key: string, row: Row<T> | undefined, undo: (() => void)[]): void {
     if (this.#tried === undefined) {
@@ -199,7 +204,7 @@ export class Table<T extends object> {
     this.#tried.set(key, row)
   }
 
-  /** Brings what is tried out into the lists. */
+  /** Applies the tentative changes to the sorted list and the buckets. */
   listTried(): void {
     const tried = this.#tried
     if (tried === undefined) return
@@ -210,13 +215,13 @@ export class Table<T extends object> {
     }
   }
 
-  /** Takes in a row of a load, which come in order. When its lists changed last is found out when somebody asks. */
+  /** Adds a row during a load. Rows arrive in key order, and the change indexes of their lists are computed lazily. */
   load(row: Row<T>): void {
     this.#index = Math.max(this.#index, row.revision + this.#base)
     this.#link(row, undefined)
   }
 
-  /** @param index - when the buckets changed that are made for it */
+  /** @param index - the initial change index of any bucket created for the row */
   #link(row: Row<T>, index: number | undefined): void {
     this.#rows.set(row.key, row)
     this.#sorted.put(row)
@@ -229,7 +234,9 @@ export class Table<T extends object> {
     }
   }
 
-  /** Puts a row or takes it away (undefined); returns the one that was there. Buckets that empty stay until leave(). */
+  /**
+   * Sets a row, or removes it if `row` is undefined, and returns the previous row. Empty buckets remain until leave().
+   */
   set(key: string, row: Row<T> | undefined): Row<T> | undefined {
     const old = this.#rows.get(key)
     if (old) {
@@ -255,13 +262,13 @@ export class Table<T extends object> {
         if (stay.includes(value)) continue
         const bucket = buckets.get(value)
         bucket?.delete(old.order)
-        // Made by a write that is taken back: nothing was ever read through it.
+        // The bucket was created by a write that is being rolled back, so it was never read.
         if (bucket?.size === 0 && bucket.index === 0) buckets.delete(value)
       }
     }
   }
 
-  /** Says that everything a row can be read through changed at `touch.index`. */
+  /** Marks every topic that includes the row as changed at `touch.index`. */
   touch(row: Row<T>, touch: Touch): void {
     touch.touched?.add(recordTopicId(this.name, row.key))
     this.touchAll(touch)
@@ -273,7 +280,7 @@ export class Table<T extends object> {
     this.#index = Math.max(this.#index, touch.index)
   }
 
-  /** Notes that these lists have changed, where they show the row. */
+  /** Marks the buckets that contain the row as changed, in the given lists. */
   touchLists(row: Row<T>, touch: Touch, lists: Iterable<string>): void {
     for (const name of lists) {
       const list = this.#lists.get(name)
@@ -281,13 +288,13 @@ export class Table<T extends object> {
       for (const value of list.of.declaration.of(row.value, row.key)) {
         touch.touched?.add(bucketTopicId(this.name, name, value))
         const bucket = list.of.buckets.get(value)
-        // Nothing that was loaded has a higher index.
+        // No loaded row has a higher index.
         if (bucket) bucket[list.changed] = Math.max(bucket[list.changed] ?? 0, touch.index)
       }
     }
   }
 
-  /** Keeps the index of what a row departed from, and drops the buckets that it left empty. */
+  /** Raises the tombstones for the lists that a row has left, and drops the buckets that are now empty. */
   leave(old: Row<T>, next: Row<T> | undefined, revision: number): void {
     for (const slot of this.tombstones(old, next)) this.#slots.raise(slot, revision)
     for (const { declaration, buckets } of this.#indexes) {
@@ -297,7 +304,10 @@ export class Table<T extends object> {
     }
   }
 
-  /** Names of the slots that keep the index of what a row departs from, when `next` takes its place or nothing does. One may come twice. */
+  /**
+   * Returns the tombstone slots to raise when `old` is replaced by `next` or deleted. The result may contain
+   * duplicates.
+   */
   tombstones(old: Row<T>, next: { readonly value: T; readonly key: string } | undefined): readonly string[] {
     const slots = next ? [] : [this.name, ...this.#recordSlots(old.key)]
     for (const { name, declaration } of this.#indexes) {

@@ -1,8 +1,8 @@
 /**
- * All tables of a datacenter, and what a change in one means for what is read through another.
+ * All tables of a datacenter, and the joins that propagate a change in one table to the watch topics of another.
  *
- * An instance is read with its node and its checks, so a change of these touches its lists. Applying is one pass over
- * a batch; who waits is told afterwards, from the topics that were collected.
+ * An instance is read together with its node and checks, so a change to either marks the instance's lists as changed. A
+ * batch is applied in one pass that collects the changed topics, and watches fire afterwards.
  */
 import type {
   ACLAuthMethod,
@@ -71,19 +71,19 @@ import { Slots } from './slots.ts'
 import { type Row, Table, type TableDeclaration, type Touch, values } from './table.ts'
 import { prefixTopicId, type Topic } from './watches.ts'
 
-/** The indexes whose lists show an instance with its node, and those whose lists show it with its checks too. */
+/** The service lists that include an instance's node, and the lists that also include its checks. */
 const WITH_NODE = ['name', 'kind', 'connect', 'health', 'connectHealth']
 const WITH_CHECKS = ['health', 'connectHealth']
 
-/** Applies changes to a table, whatever the type of its records. */
+/** Applies changes to a table, independently of its record type. */
 interface Applier {
   load(key: string, record: StoredRecord): void
   prepare(key: string, change: Change, touch: Touch): () => void
-  /** Returns a record as the API shows it. */
+  /** Returns a record in its API form. */
   json(key: string, value: Uint8Array): Json
 }
 
-/** The service instances that show a record, and the lists in which they do. */
+/** A join to the services table: the instances that include a record, and the affected lists. */
 interface Join<T> {
   affected(row: Row<T>): readonly Row<NodeService>[]
   readonly lists: readonly string[]
@@ -92,9 +92,9 @@ interface Join<T> {
   lastChange?(row: Row<T>, list: string): number
 }
 
-/** All tables of one datacenter. Changes are applied to them in place; loading anew makes a new object. */
+/** All tables of one datacenter. Changes are applied in place, and a reload creates a new instance. */
 export class Tables {
-  /** Added to a revision to make an index. */
+  /** Added to a revision to form an index. */
   readonly base: number
   readonly left = new Slots('left')
   readonly guards = new Slots('guard')
@@ -188,7 +188,7 @@ export class Tables {
         table.load(table.stamp(table.decode(key, value), key, createRevision, modRevision))
       },
       prepare: (key, { value, record, createRevision, modRevision }, touch) => {
-        // What comes with a change of this table was encoded by it.
+        // The cast is safe: a record attached to a change of this table was encoded by this table.
         const decoded = value === null ? undefined : ((record as T | undefined) ?? table.decode(key, value))
         const next = decoded && table.stamp(decoded, key, createRevision, modRevision)
         return () => {
@@ -217,7 +217,7 @@ export class Tables {
     return row ? [row] : []
   }
 
-  /** The highest index of what a list shows of an instance: of itself, its node and, in some, its checks. */
+  /** Returns the highest index of an instance in a list: its own, its node's and, in some lists, its checks'. */
   #lastChange(row: Row<NodeService>, list: string): number {
     const node = firstPart(row.key)
     const shown = [row.revision + this.base]
@@ -229,20 +229,20 @@ export class Tables {
     return shown.reduce((highest, index) => Math.max(highest, index))
   }
 
-  /** Takes in one record of a load; settle() ends it. @throws STATE_RECORD_CORRUPT */
+  /** Adds one record during a load. Call settle() after the last. @throws STATE_RECORD_CORRUPT */
   load(record: StoredRecord): void {
     if (this.left.take(record.key, record.modRevision) || this.guards.take(record.key, record.modRevision)) return
     const { applier, key } = this.#find(record.key)
     applier?.load(key, record)
   }
 
-  /** Whether a record could be taken in. @throws STATE_RECORD_CORRUPT */
+  /** Validates that a record can be loaded. @throws STATE_RECORD_CORRUPT */
   check(storedKey: string, value: Uint8Array): void {
     const { applier, key } = this.#find(storedKey)
     applier?.prepare(key, { key: storedKey, value, createRevision: 1, modRevision: 1 }, { index: 1, revision: 1 })
   }
 
-  /** A stored record as the API shows it; undefined for what is in none of the tables. @throws STATE_RECORD_CORRUPT */
+  /** Returns a stored record in its API form, or undefined if it belongs to no table. @throws STATE_RECORD_CORRUPT */
   json(storedKey: string, value: Uint8Array): Json | undefined {
     const { applier, key } = this.#find(storedKey)
     return applier?.json(key, value)
@@ -253,18 +253,18 @@ export class Tables {
     return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: restOf(storedKey, slash + 1) }
   }
 
-  /** Finds out what is known of all services, after the last record was loaded. */
+  /** Computes the derived service data after the last record of a load. */
   settle(): void {
     for (const { key, revision } of this.nodes.rows) {
       if (this.services.bucket('node', key)) this.services.touchAll({ index: revision + this.base, revision })
     }
     for (const row of this.services.rows) this.names.suspect(undefined, row)
-    // No later than the last change of any instance; when the list itself changed last is not stored.
+    // The index of the list's last change is not stored, so use the last change to any instance as an upper bound.
     this.names.update(this.services.allTopic().index())
     this.names.raise(this.services.allTopic().index())
   }
 
-  /** Decodes one change; what is returned applies it. @throws STATE_RECORD_CORRUPT */
+  /** Decodes one change and returns a function that applies it. @throws STATE_RECORD_CORRUPT */
   prepare(change: Change, touch: Touch): (() => void) | undefined {
     const { key: stored, modRevision } = change
     if (stored.startsWith(META_PREFIX)) {
@@ -303,9 +303,9 @@ export class Tables {
     return ofNode.length === 0 ? own : ofNode.concat(own)
   }
 
-  /** An instance with its node and its checks; the same object until one of them changes. */
+  /** Returns an instance with its node and checks, memoized until one of them changes. */
   instance(row: Row<NodeService>): CheckServiceNode | undefined {
-    // With them, what a write tries out reaches the instances that show it.
+    // Flush first, so that a write's tentative changes invalidate the memoized instances.
     this.nodes.listTried()
     this.checks.listTried()
     if (row.instance) return row.instance
@@ -313,18 +313,18 @@ export class Tables {
     const node = this.nodes.get(nodeKey)?.value
     if (node === undefined) return undefined
     const checks = this.checksOf(nodeKey, row.value.ID)
-    // null where there are none, as Consul's servers send it.
+    // Null rather than an empty list, as Consul's servers send it.
     const Checks = checks.length === 0 ? null : Object.freeze(checks)
     row.instance = Object.freeze({ Node: node, Service: row.value, Checks })
     return row.instance
   }
 }
 
-/** Where accessors read: the tables, and `see`, which notes every topic for the reading's index and watch. */
+/** The data source of accessors: the tables, and `see`, which tracks each topic for the read's index and watch. */
 export interface ReadSource {
-  /** The tables of this moment. @throws STATE_TRANSACTION_OVER */
+  /** Returns the current tables. @throws STATE_TRANSACTION_OVER */
   tables(): Tables
   see(topic: Topic): void
-  /** A write is trying changes out: what is kept beside the tables does not show them. */
+  /** True while a write has tentative changes, which data derived from the tables does not reflect. */
   readonly trying: boolean
 }

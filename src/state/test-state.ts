@@ -1,5 +1,5 @@
 /**
- * What the tests of this folder share: a state over the real engine in memory, and short ways to make records.
+ * Test helpers for this directory: a state on the real in-memory engine, and record builders.
  */
 import { type Logger, Metrics, silentLogger, systemClock } from '#base'
 import { DirEntry, HealthCheck, Node, NodeService } from '#codec'
@@ -10,7 +10,7 @@ export function stateOver(engine: Engine, indexFloor = 0, log: Logger = silentLo
   return State.open({ engine, clock: systemClock, log, metrics: new Metrics(), datacenter: 'dc1', indexFloor })
 }
 
-/** Opens an empty state, hands it to `use`, and closes it and its engine whatever happens. */
+/** Opens an empty state, passes it to `use`, and always closes the state and its engine. */
 export async function withState(use: (state: State, engine: Engine) => Promise<void>): Promise<void> {
   const engine = await openMemory()
   const state = await stateOver(engine)

@@ -1,9 +1,9 @@
 /**
- * What queries and writes can do with the tables: the types that everything above the state is written against.
+ * The read and write transaction interfaces, which all code above the state layer uses.
  *
- * Every accessor of a ReadTx registers what it read, as finely as it can, so that the reading has the index of exactly
- * that and its watch fires for nothing else. Records are frozen and shared by all readers; a record that did not change
- * is the same object in the next reading. A transaction is usable only inside the function it was handed to.
+ * Every ReadTx accessor tracks what it read at the finest possible granularity, so that the read's index and watch
+ * cover exactly that data. Records are frozen and shared by all readers, and an unchanged record is the same object in
+ * the next read. A transaction is valid only inside the callback that received it.
  */
 import type { AclReads, AclWrites } from './acl-accessors.ts'
 import type { CAReads, CAWrites } from './ca-accessors.ts'
@@ -15,15 +15,15 @@ import type { PreparedQueryReads, PreparedQueryWrites } from './prepared-query-a
 import type { SessionReads, SessionWrites } from './session-accessors.ts'
 import type { Watch } from './watches.ts'
 
-/** What a read returned, with the index and the watch that a blocking query needs. */
+/** The result of a read, with the index and the watch that a blocking query needs. */
 export interface Reading<T> {
   readonly value: T
-  /** The highest index that changed anything it read, at least 1. */
+  /** The highest index at which any of the data read changed. At least 1. */
   readonly index: number
   readonly watch: Watch
 }
 
-/** What a query can read; it is usable only inside the function that it was handed to. */
+/** A read transaction, valid only inside the callback that received it. */
 export interface ReadTx
   extends CatalogReads,
     KvReads,
@@ -35,11 +35,11 @@ export interface ReadTx
     PreparedQueryReads {}
 
 /**
- * Reads see what the transaction wrote before. CreateIndex and ModifyIndex of what is put are ignored: the commit sets
- * them. Putting what is there already writes nothing and moves no index. Every put returns whether it changed anything,
- * every delete whether there was something.
+ * A write transaction. Reads see its own earlier writes. The CreateIndex and ModifyIndex of a put record are ignored,
+ * because the commit sets them. Putting an unchanged record writes nothing and changes no index. Every put returns
+ * whether it changed anything, and every delete whether the record existed.
  *
- * What a point read (`get`) saw must still hold when the transaction commits; else the work runs again.
+ * A record seen by a point read (`get`) must be unchanged at the commit; otherwise the callback runs again.
  */
 export interface WriteTx
   extends ReadTx,
@@ -51,10 +51,13 @@ export interface WriteTx
     CAWrites,
     SessionWrites,
     PreparedQueryWrites {
-  /** The preliminary index of the records that this transaction writes; at the commit it becomes `index` of Written. */
+  /**
+   * The provisional index of the records that this transaction writes. At the commit it becomes the `index` of Written.
+   */
   readonly pendingIndex: number
   /**
-   * Whether a part of this work's bulk deletions is committed already. It must go on then, even if its conditions hold no more.
+   * Whether part of this write's bulk deletion is already committed. The callback must then continue, even if its
+   * conditions no longer hold.
    */
   readonly resumed: boolean
 }

@@ -1,24 +1,24 @@
 /**
- * Topics, and who waits for them.
+ * Watch topics and the watches on them, which implement blocking queries.
  *
- * A topic is something that can change as a whole: a record, the records under one value of an index, a prefix of
- * keys. A reading knows its topics; a watch stands in the list of each of them only while someone waits.
- * Firing collects each watch once, whatever the number of its topics that changed, after the batch is applied.
+ * A topic is a unit of change: a record, the records under one index value, or a key prefix. A read tracks its topics,
+ * and its watch is registered with them only while it has a callback. After a batch is applied, each affected watch
+ * fires once, however many of its topics changed.
  */
 
-/** A record by its stored key, and the revision that wrote it: 0 if it is not there. */
+/** A record's store key and mod revision. The revision is 0 if the record does not exist. */
 export interface RecordVersion {
   readonly key: string
   readonly revision: number
 }
 
-/** Something that can change as a whole and be waited for: a record, a list or a prefix of keys. */
+/** A unit of change that can be watched: a record, a list or a key prefix. */
 export interface Topic {
-  /** The name under which changes are announced. */
+  /** The ID under which changes to the topic are reported. */
   readonly id: string
-  /** Highest index that changed it, 0 if nothing ever did. */
+  /** The index of the topic's last change, or 0 if it has never changed. */
   index(): number
-  /** For the topic of a single record: the record as it was read. */
+  /** For a single-record topic, the version of the record that was read. */
   readonly record?: RecordVersion
 }
 
@@ -30,16 +30,16 @@ export function prefixTopicId(table: string, prefix: string): string {
 
 export class Watches {
   readonly #waiting = new Map<string, Set<StateWatch>>()
-  /** How many topics are waited for per length of their prefix: a change looks up these lengths only. */
+  /** The number of watched topics per prefix length, so that a change only looks up those lengths. */
   readonly #prefixLengths = new Map<number, number>()
   #generation = 0
 
-  /** Grows whenever the tables are replaced: the topics of earlier readings hear of nothing any more. */
+  /** Incremented when the tables are replaced, after which the topics of earlier reads receive no more changes. */
   get generation(): number {
     return this.#generation
   }
 
-  /** The number of topics that somebody waits for. */
+  /** The number of watched topics. */
   get size(): number {
     return this.#waiting.size
   }
@@ -74,14 +74,14 @@ export class Watches {
     else this.#prefixLengths.set(length, count)
   }
 
-  /** Adds the topics of the prefixes of `key` that are waited for. */
+  /** Adds the topics of all watched prefixes of `key`. */
   touchPrefixes(table: string, key: string, touched: Set<string>): void {
     for (const length of this.#prefixLengths.keys()) {
       if (length <= key.length) touched.add(prefixTopicId(table, key.slice(0, length)))
     }
   }
 
-  /** Removes and returns all watches that wait for one of these topics; `fire()` calls them back. */
+  /** Removes and returns all watches on any of these topics. The caller then calls `fire()` on each. */
   take(touched: Iterable<string>): ReadonlySet<StateWatch> {
     const taken = new Set<StateWatch>()
     for (const id of touched) {
@@ -92,27 +92,30 @@ export class Watches {
     return taken
   }
 
-  /** All that wait, because the tables were replaced; other watches find out when they are asked. */
+  /**
+   * Removes and returns all registered watches, after the tables were replaced. Unregistered watches detect this when
+   * `fired` is read.
+   */
   takeAll(): ReadonlySet<StateWatch> {
     this.#generation++
     return this.take([...this.#waiting.keys()])
   }
 }
 
-/** Tells when something that a reading saw has changed since. */
+/** Reports when any data seen by a read has changed. */
 export interface Watch {
-  /** True once something it read has changed. */
+  /** True once any of the data read has changed. */
   readonly fired: boolean
-  /** The records that it read by their keys, as they were; absent: none. */
+  /** The versions of the records that were read by key, if any. */
   readonly records?: readonly RecordVersion[]
   /**
-   * Calls back once, after the batch that changed it was applied whole (in a microtask if that has happened already).
-   * The returned function cancels; a callback neither fired nor cancelled keeps the watch in memory.
+   * Calls back once, after the batch with the change has been fully applied, or in a microtask if that has already
+   * happened. The returned function cancels the callback. A pending callback keeps the watch in memory.
    */
   onFire(callback: () => void): () => void
 }
 
-/** Waits for a change of anything that one reading has read. */
+/** Watches all topics of one read. */
 export class StateWatch implements Watch {
   readonly topics: readonly Topic[]
   readonly #watches: Watches
@@ -122,7 +125,7 @@ export class StateWatch implements Watch {
   #fired = false
   #records: readonly RecordVersion[] | undefined
 
-  /** @param index - the reading's: a later change of a topic has a higher one */
+  /** @param index - the read's index; any later change to a topic has a higher index */
   constructor(watches: Watches, topics: readonly Topic[], index: number) {
     this.#watches = watches
     this.topics = topics
@@ -143,7 +146,7 @@ export class StateWatch implements Watch {
   }
 
   onFire(callback: () => void): () => void {
-    // Its own function, so that the same callback may be given twice.
+    // Wrap the callback, so that the same function can be registered twice.
     const once = () => callback()
     if (this.fired) {
       let cancelled = false
@@ -161,7 +164,7 @@ export class StateWatch implements Watch {
     }
   }
 
-  /** Calls back all who wait; one that throws does not keep the others from hearing. */
+  /** Calls all callbacks. An exception from one does not prevent the others from running. */
   fire(onError: (error: unknown) => void): void {
     this.#fired = true
     const callbacks = [...this.#callbacks]
@@ -176,7 +179,7 @@ export class StateWatch implements Watch {
   }
 }
 
-/** The index of a reading of these topics; 0 if none was ever changed. */
+/** Returns the highest index of these topics, or 0 if none has ever changed. */
 export function highestIndex(topics: readonly Topic[]): number {
   let highest = 0
   for (const topic of topics) highest = Math.max(highest, topic.index())

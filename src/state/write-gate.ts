@@ -1,16 +1,16 @@
 /**
- * Writers that want the same key take turns, first come first served, instead of colliding in the store.
+ * Per-key FIFO locks that serialize local writers of the same key, so that they do not conflict in the store.
  *
- * A key is held from the moment its commit is handed to the store until that is answered. Who finds it held waits
- * outside, holding nothing, and then tries anew; so there is no deadlock, and correctness never rests on this: the
- * store compares all the same.
+ * A key is locked from when its commit is submitted until the commit returns. A blocked writer waits without holding
+ * any key and then retries, so there is no deadlock. This is only an optimization: the store still checks every
+ * condition.
  */
 
 export class WriteGate {
   readonly #held = new Set<string>()
   readonly #queues = new Map<string, (() => void)[]>()
 
-  /** The first key that is held by another, or that others wait for. */
+  /** Returns the first key that another writer holds or is waiting for. */
   blockedBy(keys: Iterable<string>, turnOf?: string): string | undefined {
     for (const key of keys) {
       if (this.#held.has(key) || (key !== turnOf && this.#queues.has(key))) return key
@@ -29,7 +29,7 @@ export class WriteGate {
     }
   }
 
-  /** Waits for a key; whoever had a turn calls passOn() with it when done, holding it or not. */
+  /** Waits for a key. After its attempt, the caller must call passOn() with the key, whether or not it locked it. */
   turn(key: string): Promise<void> {
     return new Promise((resolve) => {
       const queue = this.#queues.get(key)
@@ -38,7 +38,7 @@ export class WriteGate {
     })
   }
 
-  /** Lets the next one try, unless the key is held; then its release does. */
+  /** Wakes the next waiter, unless the key is held, in which case its release does. */
   passOn(key: string): void {
     if (this.#held.has(key)) return
     const queue = this.#queues.get(key)

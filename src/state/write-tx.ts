@@ -1,5 +1,5 @@
 /**
- * What a WriteTx can do, family by family.
+ * Assembles a WriteTx from the accessors of each table family.
  */
 import { aclWrites } from './acl-accessors.ts'
 import { caWrites } from './ca-accessors.ts'
