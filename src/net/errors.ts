@@ -204,7 +204,7 @@ export const netError = errorTable({
   REQUEST_MEMORY_FULL: {
     status: 429,
     message: ({ limitBytes }: { limitBytes: number }) =>
-      `rpc: in-flight requests exceed the memory limit of ${limitBytes} bytes, and this client is using the most`,
+      `rpc: in-flight requests exceed the memory limit of ${limitBytes} bytes, and this request is the largest`,
     hint: () => 'send large requests one at a time',
   },
   RPC_MALFORMED: {

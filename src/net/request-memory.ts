@@ -1,6 +1,6 @@
 /**
- * Memory for requests that are not complete, not read or still being answered, over all connections of a server: each may
- * bring much, all together may not.
+ * A server-wide memory budget for requests that are incomplete, unread or still being handled. One request may be
+ * large, but the total across all connections is bounded.
  */
 import { type HanseError, type Metrics, SharedBytes } from '#base'
 import { netError } from './errors.ts'
@@ -8,13 +8,13 @@ import { netError } from './errors.ts'
 /** Twice the largest message. */
 export const MAX_REQUEST_MEMORY_BYTES = 128 * 1024 * 1024
 
-/** A connection, or one stream of it, whose request bytes are counted. */
+/** A connection or stream whose request bytes are counted. */
 export interface RequestHolder {
-  /** Ends it, because it held the most when all was full. */
+  /** Closes the holder, because it held the most memory when the budget ran out. */
   giveWay(error: HanseError): void
 }
 
-/** Counts the request bytes that a server holds; above the limit, whoever holds the most is ended. */
+/** Counts the request bytes that a server holds. Above the limit, it evicts the largest holder. */
 export class RequestMemory {
   readonly #bytes: SharedBytes<RequestHolder>
   readonly #metrics: Metrics | undefined
@@ -28,7 +28,7 @@ export class RequestMemory {
     return this.#bytes.totalBytes
   }
 
-  /** Says what somebody holds now. */
+  /** Records how many bytes a holder currently uses. */
   hold(holder: RequestHolder, bytes: number): void {
     const gone = this.#bytes.hold(holder, bytes)
     if (gone === undefined) return

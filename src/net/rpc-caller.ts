@@ -1,7 +1,7 @@
 /**
- * The calling end of one RPC stream: one call at a time, the reply or the error of each.
+ * The client side of one RPC stream: one call at a time, each with its reply or error.
  *
- * Which stream a call gets, and what happens to it afterwards, is rpc-pool.ts.
+ * rpc-pool.ts assigns streams to calls and reuses them.
  *
  * Source: docs/protocol/rpc.md §5.
  */
@@ -9,12 +9,12 @@ import type { Duplex } from 'node:stream'
 import { netError } from './errors.ts'
 import { decodeRpcHeader, encodeRequestHeader, MAX_RPC_BODY_BYTES, RpcMessageReader } from './rpc-framing.ts'
 
-/** Whom the stream leads to, how large replies may be, and who is told when an idle stream ends. */
+/** The stream's target, the maximum reply size, and a callback for when an idle stream closes. */
 export interface CallerOptions {
-  /** "s1.dc1", for errors. */
+  /** The target's name for error messages, such as "s1.dc1". */
   readonly target: string
   readonly maxBodyBytes?: number
-  /** When the stream went away while no call was using it. */
+  /** Called if the stream closes while no call is using it. */
   readonly onClosed?: () => void
 }
 
@@ -24,7 +24,7 @@ interface CallUnderWay {
   settle(error: unknown, reply?: Buffer): void
 }
 
-/** Makes calls on one stream, one after another; a call may only begin when the last one has ended. */
+/** Makes sequential calls on one stream. A call may start only after the previous one has finished. */
 export class RpcCaller {
   readonly #stream: Duplex
   readonly #options: CallerOptions
@@ -42,12 +42,12 @@ export class RpcCaller {
     stream.on('error', (error: Error) => this.#onClosed(error))
   }
 
-  /** Whether another call may use the stream: no error came back on it and it is open. */
+  /** Whether the stream can be reused: it is open and has not returned an error. */
   get usable(): boolean {
     return this.#usable
   }
 
-  /** Ends the stream in order; the other side answers with its own end. */
+  /** Closes the stream gracefully. The peer then closes its side. */
   close(): void {
     this.#usable = false
     if (!this.#stream.writableEnded) this.#stream.end()
@@ -55,12 +55,12 @@ export class RpcCaller {
   }
 
   /**
-   * Sends one call and waits for its reply. When the signal is aborted the stream is reset, which cancels the call at
-   * the other side.
+   * Sends one call and waits for its reply. Aborting the signal resets the stream, which cancels the call on the
+   * server.
    *
-   * @returns the reply, raw msgpack
-   * @throws RPC_REMOTE with the other side's text, RPC_CLOSED, YAMUX_REFUSED when the other side has seen nothing of the
-   *   call, RPC_MALFORMED, RPC_TOO_LARGE, or the signal's reason
+   * @returns the reply as raw msgpack
+   * @throws RPC_REMOTE with the peer's message, RPC_CLOSED, YAMUX_REFUSED if the peer never saw the call,
+   *   RPC_MALFORMED, RPC_TOO_LARGE, or the signal's abort reason
    */
   call(seq: number, method: string, body: Buffer, signal: AbortSignal): Promise<Buffer> {
     return new Promise((resolve, reject) => {
@@ -87,7 +87,7 @@ export class RpcCaller {
 
   #receive(chunk: Buffer) {
     const waiting = this.#waiting
-    if (!waiting) return this.#fail(netError('RPC_MALFORMED', { reason: 'bytes that answer no call' }))
+    if (!waiting) return this.#fail(netError('RPC_MALFORMED', { reason: 'received data while no call was pending' }))
     try {
       this.#reader.push(chunk)
       const message = this.#reader.next()
@@ -99,7 +99,7 @@ export class RpcCaller {
           netError('RPC_REMOTE', { text: header.error, method: waiting.method, target: this.#options.target }),
         )
       } else if (Number(header.seq) !== waiting.seq || this.#reader.midMessage) {
-        this.#fail(netError('RPC_MALFORMED', { reason: 'the reply is not that of the call' }))
+        this.#fail(netError('RPC_MALFORMED', { reason: 'the reply does not match the call' }))
       } else {
         waiting.settle(undefined, message.body)
       }
@@ -108,7 +108,7 @@ export class RpcCaller {
     }
   }
 
-  /** Resets the stream; the call, if any, fails with `error`. */
+  /** Resets the stream and fails the pending call, if any, with `error`. */
   #fail(error: unknown): void {
     this.#usable = false
     this.#stream.destroy()

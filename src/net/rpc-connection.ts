@@ -1,5 +1,5 @@
 /**
- * One of the pool's connections to a target, from the dial on: the calls that use it, and its streams that are idle.
+ * One pooled connection to a server, from the dial onwards, with its active call count and idle streams.
  */
 import { netError } from './errors.ts'
 import type { RpcCaller } from './rpc-caller.ts'

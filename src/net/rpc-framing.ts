@@ -1,8 +1,9 @@
 /**
- * RPC messages on a stream: where one ends and the next begins, and the small header in front of each body.
+ * RPC framing: finds message boundaries in a stream, and encodes and decodes the header that precedes each body.
  *
- * A message is two msgpack values, header and body, with no length in front. The scanner walks the bytes once, as they
- * come, and keeps only counters; a body of many megabytes costs one pass and one copy. Bodies stay raw here.
+ * A message is two msgpack values, header and body, with no length prefix. The scanner visits each byte once as it
+ * arrives and keeps only counters, so a body of many megabytes costs one pass and one copy. Bodies are not decoded
+ * here.
  *
  * Source: docs/protocol/rpc.md §5; the msgpack specification for sizes of values.
  */
@@ -12,13 +13,16 @@ import { appendChunk } from './chunks.ts'
 import { netError } from './errors.ts'
 
 export const MAX_RPC_BODY_BYTES = 64 * 1024 * 1024
-/** Largest header: an error text, a method name and a number. */
+/** Maximum size of a header, which holds an error message, a method name and a sequence number. */
 export const MAX_RPC_HEADER_BYTES = 256 * 1024
 
-/** Bytes that follow the code, for ca..d3 and d4..d8. */
+/** Payload sizes for the codes ca..d3 and d4..d8. */
 const SCALAR_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17]
 
-/** Codes with a length field of `size` bytes: how many `values` each counted element has; 0: it counts bytes, besides `extra`. */
+/**
+ * Codes followed by a length field of `size` bytes. `values` is the number of nested values per counted element; if it
+ * is 0, the length counts bytes, plus `extra`.
+ */
 const LENGTH_CODES = new Map<number, { readonly size: number; readonly values: number; readonly extra: number }>([
   [0xc4, { size: 1, values: 0, extra: 0 }],
   [0xc5, { size: 2, values: 0, extra: 0 }],
@@ -35,7 +39,7 @@ const LENGTH_CODES = new Map<number, { readonly size: number; readonly values: n
   [0xdf, { size: 4, values: 2, extra: 0 }],
 ])
 
-/** Finds the end of one msgpack value in bytes that come piece by piece. */
+/** Finds the end of one msgpack value in incrementally received bytes. */
 export class ValueScanner {
   #values = 1
   #skipBytes = 0
@@ -44,10 +48,11 @@ export class ValueScanner {
   #length = 0
 
   /**
-   * Walks on through `bytes` from `from`.
+   * Continues scanning `bytes` at offset `from`.
    *
-   * @returns the position behind the value, or -1 when it goes on behind `bytes`; after an end the next value begins
-   * @throws RPC_MALFORMED at a byte that begins no value
+   * @returns the offset just past the value, or -1 if the value continues beyond `bytes`; the next call starts a new
+   *   value
+   * @throws RPC_MALFORMED at an invalid type code
    */
   scan(bytes: Uint8Array, from: number): number {
     let at = from
@@ -78,7 +83,8 @@ export class ValueScanner {
     else if (code >= 0xca && code <= 0xd8) this.#skipBytes = SCALAR_BYTES[code - 0xca] ?? 0
     else {
       const form = LENGTH_CODES.get(code)
-      if (!form) throw netError('RPC_MALFORMED', { reason: `byte 0x${code.toString(16)} begins no value` })
+      if (!form)
+        throw netError('RPC_MALFORMED', { reason: `byte 0x${code.toString(16)} is not a valid msgpack type code` })
       this.#lengthCode = code
       this.#lengthBytesLeft = form.size
       this.#length = 0
@@ -95,13 +101,13 @@ export class ValueScanner {
   }
 }
 
-/** A message cut from the stream, both parts still encoded as msgpack. */
+/** A message from the stream, with header and body still encoded as msgpack. */
 export interface RpcMessage {
   readonly header: Buffer
   readonly body: Buffer
 }
 
-/** Cuts a stream of bytes into messages. */
+/** Splits a byte stream into messages. */
 export class RpcMessageReader {
   readonly #maxBodyBytes: number
   readonly #scanner = new ValueScanner()
@@ -110,7 +116,7 @@ export class RpcMessageReader {
   #parts: Buffer[] = []
   #partBytes = 0
   #header: Buffer | undefined
-  /** Bytes that came in and belong to no finished message. */
+  /** Received bytes that are not yet part of a complete value. */
   bufferedBytes = 0
 
   constructor(maxBodyBytes = MAX_RPC_BODY_BYTES) {
@@ -123,9 +129,9 @@ export class RpcMessageReader {
   }
 
   /**
-   * The next complete message, if there is one.
+   * Returns the next complete message, if there is one.
    *
-   * @throws RPC_MALFORMED, RPC_TOO_LARGE; the stream is then beyond repair
+   * @throws RPC_MALFORMED, RPC_TOO_LARGE, after which the stream is unusable
    */
   next(): RpcMessage | undefined {
     for (let chunk = this.#incoming[0]; chunk; chunk = this.#incoming[0]) {
@@ -151,12 +157,12 @@ export class RpcMessageReader {
     return undefined
   }
 
-  /** Whether a message has begun and not ended. */
+  /** Whether a message has been partly received. */
   get midMessage(): boolean {
     return this.#header !== undefined || this.bufferedBytes > 0
   }
 
-  /** The header of the message whose body is still coming, for answers to bodies that cannot be taken. */
+  /** The header of the message whose body is still arriving, used to send an error response if the body is rejected. */
   get pendingHeader(): Buffer | undefined {
     return this.#header
   }
@@ -169,20 +175,20 @@ export class RpcMessageReader {
   }
 }
 
-/** The header of a call: its number on this stream, and the method as "Service.Method". */
+/** A request header: the call's sequence number on this stream, and the method as "Service.Method". */
 export interface RequestHeader {
-  /** Echoed as it came; 64 bits on the wire. */
+  /** Echoed unchanged in the response. 64 bits on the wire. */
   readonly seq: number | bigint
   readonly method: string
 }
 
-/** The header of a reply, which repeats that of the call. */
+/** A response header, which echoes the request header. */
 export interface ResponseHeader extends RequestHeader {
   /** "" for success. */
   readonly error: string
 }
 
-/** Reads the header of a request or of a response (a request has no Error). Unknown keys are skipped. */
+/** Decodes a request or response header (a request has no Error). Unknown keys are skipped. */
 export function decodeRpcHeader(bytes: Buffer): ResponseHeader {
   let seq: number | bigint = 0
   let method = ''
@@ -203,7 +209,7 @@ export function decodeRpcHeader(bytes: Buffer): ResponseHeader {
   return { seq, method, error }
 }
 
-/** Writes the header that goes before the body of a call. */
+/** Encodes the header that precedes a request body. */
 export function encodeRequestHeader({ seq, method }: RequestHeader): Buffer {
   const writer = new MsgpackWriter()
   writer.mapHeader(2)
@@ -214,7 +220,7 @@ export function encodeRequestHeader({ seq, method }: RequestHeader): Buffer {
   return writer.finish()
 }
 
-/** Writes the header that goes before the body of a reply; after an error the body is an empty map. */
+/** Encodes the header that precedes a response body. After an error, the body is an empty map. */
 export function encodeResponseHeader({ error, seq, method }: ResponseHeader): Buffer {
   const writer = new MsgpackWriter()
   writer.mapHeader(3)

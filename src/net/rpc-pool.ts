@@ -1,13 +1,14 @@
 /**
- * Connections to other servers for RPC calls: yamux sessions, their idle streams used again.
+ * The RPC connection pool: yamux sessions to other servers, with reuse of idle streams.
  *
- * A target has one connection, and a further one when that carries as many calls as it should. The last one that it may have
- * is for this server's own calls: whatever clients ask for, pings, known tokens and replication get through.
+ * A target starts with one connection and gets another when the existing ones reach their call limit. The last
+ * connection is reserved for this server's own calls, so that pings, refreshes of known tokens and replication succeed
+ * regardless of client load.
  *
- * Bounded everywhere: connections, calls and idle streams per connection, the time to dial, the time for a call. At the limit
- * of connections the idle one that was used longest ago gives way. A call that is given up resets its stream. A dead or departing
- * session is left; the next call dials anew. How to dial (gateway or direct, TLS or not) is the caller's function; RPC
- * semantics (forwarding, retries) are above this.
+ * Everything is bounded: connections, calls and idle streams per connection, dial time and call time. At the connection
+ * limit, the least recently used idle connection is evicted. A cancelled call resets its stream. A session that is dead
+ * or going away is abandoned, and the next call dials again. The caller supplies the dial function (gateway or direct,
+ * TLS or not); forwarding and retries happen above this layer.
  *
  * Source: docs/protocol/rpc.md §5 (pool), §13 (timeouts).
  */
@@ -19,27 +20,33 @@ import { RpcConnection as Connection } from './rpc-connection.ts'
 import { YamuxSession } from './yamux-session.ts'
 import { MAX_STREAMS } from './yamux-state.ts'
 
-/** The protocol a dialled connection must speak; the dialler writes byte 4 instead where no ALPN is used. */
+/** The ALPN protocol of pooled connections. Without ALPN, the dialer writes byte 4 instead. */
 export const RPC_MULTI_ALPN = 'consul/rpc-multi'
 
 /** A server to call. */
 export interface RpcTarget {
   readonly datacenter: string
   readonly node: string
-  /** "host:port", where the own datacenter's servers are dialled directly. */
+  /** "host:port", for servers in the local datacenter, which are dialed directly. */
   readonly address?: string
 }
 
-/** Opens a connection to a target that speaks the protocol named by `alpn`; the pool destroys one that comes too late. */
+/**
+ * Opens a connection to a target with the given ALPN protocol. The pool destroys a connection that arrives after the
+ * timeout.
+ */
 export type RpcDial = (target: RpcTarget, alpn: string, signal: AbortSignal) => Promise<Duplex>
 
-/** How much a pool may keep open, and how long dialling, a call, and an unused connection may last. */
+/** The pool's size limits, and its dial, call and idle timeouts. */
 export interface RpcPoolLimits {
-  /** To all targets; more than a federation has servers. */
+  /** Maximum connections to all targets. More than the number of servers in a federation. */
   readonly connections: number
-  /** To one target, for the calls of clients. */
+  /** Maximum connections to one target for calls made on behalf of clients. */
   readonly connectionsPerTarget: number
-  /** At a time. Half of the streams that a connection may have: one that we end still counts until the other side ends it too. */
+  /**
+   * Maximum concurrent calls. Half the stream limit, because a stream that we close still counts until the peer closes
+   * it too.
+   */
   readonly callsPerConnection: number
   readonly idleStreamsPerConnection: number
   readonly dialTimeoutMs: number
@@ -58,7 +65,7 @@ export const RPC_POOL_LIMITS: RpcPoolLimits = {
 }
 const SWEEP_INTERVAL_MS = 15_000
 
-/** How the pool reaches servers, and the limits that differ from RPC_POOL_LIMITS. */
+/** The pool's dial function, and overrides for RPC_POOL_LIMITS. */
 export interface RpcPoolOptions {
   readonly dial: RpcDial
   readonly clock?: Clock
@@ -66,20 +73,20 @@ export interface RpcPoolOptions {
   readonly metrics?: Metrics
 }
 
-/** One call: which method of which server, with which argument. */
+/** One RPC call: its target server, method and argument. */
 export interface PoolCall {
   readonly target: RpcTarget
   readonly method: string
-  /** The argument, raw msgpack. */
+  /** The argument as raw msgpack. */
   readonly body: Buffer
   readonly signal?: AbortSignal
-  /** 60 s unless given; blocking queries give theirs. */
+  /** Defaults to 60 s. Blocking queries pass their own timeout. */
   readonly timeoutMs?: number
-  /** Whether the call is this server's own, and not made for a client. */
+  /** Whether this server makes the call for itself rather than for a client. */
   readonly own?: boolean
 }
 
-/** Makes RPC calls to servers, dials them when needed and keeps the connections for the next calls. */
+/** Makes RPC calls to servers, dialing on demand and reusing connections. */
 export class RpcConnectionPool {
   readonly #options: RpcPoolOptions
   readonly #clock: Clock
@@ -101,11 +108,11 @@ export class RpcConnectionPool {
   }
 
   /**
-   * Calls a method of a server.
+   * Calls a method on a server.
    *
-   * @returns the reply, raw msgpack
-   * @throws RPC_REMOTE with the other side's text; RPC_TIMEOUT, RPC_ABORTED, RPC_CLOSED, RPC_POOL_FULL, RPC_CALLS_FULL,
-   *   RPC_POOL_CLOSED, RPC_MALFORMED, RPC_TOO_LARGE, YAMUX_…; what `dial` throws
+   * @returns the reply as raw msgpack
+   * @throws RPC_REMOTE with the peer's message; RPC_TIMEOUT, RPC_ABORTED, RPC_CLOSED, RPC_POOL_FULL, RPC_CALLS_FULL,
+   *   RPC_POOL_CLOSED, RPC_MALFORMED, RPC_TOO_LARGE, YAMUX_…; errors from `dial`
    */
   async call(call: PoolCall): Promise<Buffer> {
     const target = `${call.target.node}.${call.target.datacenter}`
@@ -131,7 +138,7 @@ export class RpcConnectionPool {
     return [...this.#connections.values()].some((each) => each.datacenter === datacenter && each.session?.usable)
   }
 
-  /** Drops the connections to a target, e.g. when its server was found failed; calls on them end with RPC_CLOSED. */
+  /** Closes the connections to a target, for example when its server has failed. Their calls fail with RPC_CLOSED. */
   drop(target: RpcTarget): void {
     for (let number = 0; number <= this.#limits.connectionsPerTarget; number++) {
       const connection = this.#connections.get(keyOf(target, number))
@@ -139,7 +146,7 @@ export class RpcConnectionPool {
     }
   }
 
-  /** Closes every connection; calls under way end with RPC_CLOSED. */
+  /** Closes every connection. In-flight calls fail with RPC_CLOSED. */
   close(): void {
     this.#closed = true
     this.#sweeper.cancel()
@@ -157,13 +164,13 @@ export class RpcConnectionPool {
     } finally {
       connection.calls--
       connection.lastUsedMs = this.#clock.nowMs()
-      // Nobody waits for this dial any more, or the session was replaced: neither must live on alone.
+      // Clean up a dial that no call is waiting for, or a session that has been replaced. Either would otherwise leak.
       if (connection.calls === 0 && connection.session === undefined) this.#forget(connection)
       if (connection.calls === 0 && this.#connections.get(connection.key) !== connection) connection.close()
     }
   }
 
-  /** The first connection to a target that has room, or a new one. */
+  /** Returns the first connection to a target with spare capacity, or a new one. */
   #connectionFor({ target, own = false }: PoolCall, label: string): Connection {
     if (this.#closed) throw netError('RPC_POOL_CLOSED', { target: label })
     const { connectionsPerTarget, callsPerConnection } = this.#limits
@@ -191,7 +198,7 @@ export class RpcConnectionPool {
     return made
   }
 
-  /** Closes the idle connection that was used longest ago, where there are as many as there may be. @throws RPC_POOL_FULL */
+  /** At the connection limit, evicts the least recently used idle connection. @throws RPC_POOL_FULL */
   #makeRoom(label: string): void {
     const limit = this.#limits.connections
     if (this.#connections.size < limit) return
@@ -270,7 +277,7 @@ export class RpcConnectionPool {
   }
 }
 
-/** @param number - which of a target's connections */
+/** @param number - the index of the connection among the target's connections */
 function keyOf({ datacenter, node, address }: RpcTarget, number: number): string {
   return JSON.stringify([datacenter, node, address ?? '', number])
 }

@@ -1,9 +1,9 @@
 /**
- * Serves RPC calls on one stream: reads a call, runs it to its end, writes the answer, reads the next.
+ * The server side of one RPC stream: reads a call, runs it, writes the response, and repeats.
  *
- * One call at a time per stream; a client that wants more opens more streams. Bodies are handed on as raw msgpack. When
- * the client closes its end or the connection is gone, the call's signal is aborted, so that a blocking query does not
- * outlive the one who asked.
+ * A stream handles one call at a time; clients open more streams for concurrency. Bodies are passed on as raw msgpack.
+ * When the client closes its side or disconnects, the call's signal is aborted, so that a blocking query does not
+ * outlive its client.
  *
  * Source: docs/protocol/rpc.md §5.
  */
@@ -23,11 +23,14 @@ import {
   RpcMessageReader,
 } from './rpc-framing.ts'
 
-/** How much of the next calls may arrive while one runs; above it the stream is not read until the call has ended. */
+/**
+ * Maximum pipelined bytes buffered while a call runs. Above it, the stream is paused until the call finishes
+ * (backpressure).
+ */
 export const MAX_PIPELINED_BYTES = 256 * 1024
-/** Smaller requests are not worth counting. */
+/** Smaller requests are not counted against the memory budget. */
 const COUNTED_FROM_BYTES = 4096
-/** Read and thrown away by the client after an error. */
+/** The body of an error response, which the client reads and discards. */
 const EMPTY_MAP = Buffer.from([0x80])
 
 export interface RpcRemote {
@@ -35,33 +38,33 @@ export interface RpcRemote {
   readonly port: number
 }
 
-/** One call as its handler gets it. */
+/** A call as passed to its handler. */
 export interface RpcCall {
   readonly method: string
-  /** The argument, raw msgpack. */
+  /** The argument as raw msgpack. */
   readonly body: Buffer
-  /** Aborted when the client has closed its end or the connection is gone. */
+  /** Aborted when the client closes its side or disconnects. */
   readonly signal: AbortSignal
   readonly remote: RpcRemote
 }
 
 /**
- * Runs one call and returns the reply as raw msgpack. What it throws becomes the Error text of the answer; an
- * UnknownMethodError, and a body that cannot be decoded (MSGPACK_…), close the stream after it.
+ * Runs one call and returns the reply as raw msgpack. A thrown error becomes the response's Error text. After an
+ * UnknownMethodError or an undecodable body (MSGPACK_…), the stream is also closed.
  */
 export type RpcHandler = (call: RpcCall) => Promise<Buffer>
 
-/** Who the client is, and what all streams of a server share: the log and the memory for requests. */
+/** The client's address, and the log and request memory budget that all of a server's streams share. */
 export interface RpcServerOptions {
   readonly remote: RpcRemote
-  /** Shared by all streams of a server, as strangers may cause what is logged. */
+  /** Shared by all streams of a server, because unauthenticated clients can trigger log messages. */
   readonly log?: LimitedLog
   readonly maxBodyBytes?: number
   /** Shared by all streams of a server. */
   readonly memory?: RequestMemory
 }
 
-/** Serves calls until the stream ends. Never throws; never rejects. */
+/** Serves calls until the stream closes. Never throws or rejects. */
 export function serveRpcStream(stream: Duplex, handler: RpcHandler, options: RpcServerOptions): void {
   new RpcServing(stream, handler, options)
 }
@@ -74,7 +77,7 @@ class RpcServing implements RequestHolder {
   #reader: RpcMessageReader
   readonly #memory: RequestMemory | undefined
   #heldBytes = 0
-  /** The size of the request that is being answered. */
+  /** The size of the request being handled. */
   #bodyBytes = 0
   #running: AbortController | undefined
   #ended = false
@@ -145,15 +148,15 @@ class RpcServing implements RequestHolder {
     else this.#stream.resume()
   }
 
-  /** Answers a message that cannot be read to its end, as well as its header allows, and closes. */
+  /** Rejects an unreadable message, with an error response if its header is available, and closes the stream. */
   async #refuse(error: unknown): Promise<void> {
-    this.#log.warn('message', 'rpc message refused', { from: this.#remote.address, error: messageOf(error) })
+    this.#log.warn('message', 'rpc message rejected', { from: this.#remote.address, error: messageOf(error) })
     const header = this.#reader.pendingHeader
     if (header) {
       try {
         await this.#write(encodeResponseHeader({ ...decodeRpcHeader(header), error: messageOf(error) }), EMPTY_MAP)
       } catch {
-        // The header is as bad as the body, or the client is gone: there is nobody to tell.
+        // The header is invalid too, or the client has disconnected, so no response can be sent.
       }
     }
     this.#closeStream()
@@ -173,7 +176,7 @@ class RpcServing implements RequestHolder {
       header = decodeRpcHeader(message.header)
     } catch (error) {
       this.#running = undefined
-      this.#log.warn('header', 'rpc header refused', { from: this.#remote.address, error: messageOf(error) })
+      this.#log.warn('header', 'rpc header rejected', { from: this.#remote.address, error: messageOf(error) })
       this.#closeStream()
       return
     }
@@ -187,7 +190,7 @@ class RpcServing implements RequestHolder {
     else this.#advance()
   }
 
-  /** @returns whether the stream has to be closed after this answer */
+  /** @returns whether the stream must be closed after this response */
   async #answer(header: RequestHeader, body: Buffer, signal: AbortSignal): Promise<boolean> {
     let error = ''
     let last = false
@@ -211,7 +214,9 @@ class RpcServing implements RequestHolder {
     return last
   }
 
-  /** Resolves when the stream took it, so that a client that does not read holds up only its own next call. */
+  /**
+   * Resolves when the stream has accepted the data, so that a client that does not read blocks only its own next call.
+   */
   #write(header: Buffer, body: Buffer): Promise<void> {
     return new Promise((resolve, reject) => {
       const done = (error?: Error | null) => (error ? reject(error) : resolve())

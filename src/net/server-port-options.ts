@@ -1,5 +1,5 @@
 /**
- * What the server port is told: address, identity, limits, and who takes the streams that arrive.
+ * Options of the server RPC port: address, TLS identity, limits and protocol handlers.
  */
 import type { Duplex } from 'node:stream'
 import type { Clock, Logger, Metrics } from '#base'
@@ -8,24 +8,27 @@ import type { RequestMemory } from './request-memory.ts'
 import type { RpcRemote } from './rpc-server.ts'
 import type { TlsIdentity } from './tls-identity.ts'
 
-/** Who is connected and how. */
+/** The peer's address and TLS details. */
 export interface ConnectionInfo {
   readonly remote: RpcRemote
   readonly tls: boolean
   readonly alpn: string | undefined
-  /** DNS names of the client's certificate; none without one that our CA signed. */
+  /** The DNS names in the client's certificate. Empty unless our CA signed it. */
   readonly peerNames: readonly string[]
-  /** Its URIs, likewise. */
+  /** The URIs in the client's certificate, under the same condition. */
   readonly peerUris: readonly string[]
-  /** Whether that certificate is of the client agents' own authority: then it is no server, whatever its names. */
+  /**
+   * Whether the certificate is from the client agents' CA, in which case the peer is not a server, regardless of its
+   * names.
+   */
   readonly clientAgent: boolean
-  /** The client that limits count: the certificate, if our CA signed it, or else the address. */
+  /** The client key for connection limits: the certificate if our CA signed it, otherwise the address. */
   readonly client: string
 }
 
-/** Each gets a stream of its own and has to end it. A handler that is missing refuses its protocol. */
+/** One handler per protocol. Each receives a stream that it must close. A protocol without a handler is refused. */
 export interface ServerPortHandlers {
-  /** Calls one after another: one stream of a multiplexed connection, or a whole connection. */
+  /** Handles sequential calls on one stream of a multiplexed connection, or on a whole connection. */
   rpc(stream: Duplex, info: ConnectionInfo): void
   packets?(stream: Duplex, info: ConnectionInfo): void
   gossipStream?(stream: Duplex, info: ConnectionInfo): void
@@ -33,25 +36,28 @@ export interface ServerPortHandlers {
   grpc?(stream: Duplex, info: ConnectionInfo): void
 }
 
-/** Client agents that get their certificates from the servers: the mesh's authority signs these. */
+/** Support for auto-encrypt client agents, whose certificates the servers issue from the mesh CA. */
 export interface ClientAgents {
-  /** PEM of that authority's roots; asked for every TLS connection. */
+  /** Returns the PEM roots of that CA. Called for every TLS connection. */
   readonly caPem: () => string
-  /** Whether a certificate of that authority with these URIs is one of a client agent that may speak here. */
+  /** Whether a certificate from that CA with these URIs belongs to a client agent that may connect. */
   readonly admits: (uris: readonly string[]) => boolean
-  /** The calls of an agent that has no certificate yet. The stream is closed after a while, whatever goes on. */
+  /** Serves an agent that has no certificate yet. The stream is closed after a fixed timeout, even if it is active. */
   readonly serve: (stream: Duplex, info: ConnectionInfo) => void
 }
 
-/** How many connections the port holds, by how far they have come. */
+/** Connection limits of the port, by connection state. */
 export interface ServerPortLimits {
-  /** Connections that have said what they are for. Above it, whoever holds the most gives up the oldest of theirs. */
+  /** Maximum established connections, whose protocol is known. Above it, the client with the most loses its oldest. */
   readonly connections: number
-  /** How many of those one client may have: an address, or a certificate of our CA, since one gateway may carry many. 0: no limit. */
+  /**
+   * Maximum established connections per client, or 0 for no limit. A client is an address, or a certificate from our
+   * CA, since one gateway can carry many clients.
+   */
   readonly connectionsPerClient: number
-  /** Connections that have not said yet what they are for. */
+  /** Maximum connections that have not yet selected a protocol. */
   readonly pendingConnections: number
-  /** How long a connection may take to say what it is for, TLS included. */
+  /** Timeout for selecting a protocol, including the TLS handshake. */
   readonly handshakeTimeoutMs: number
 }
 
@@ -62,28 +68,31 @@ export const SERVER_PORT_LIMITS: ServerPortLimits = {
   handshakeTimeoutMs: 5000,
 }
 
-/** Where the port listens, whom it trusts, and who takes its streams. Functions are asked again for each connection. */
+/** The port's address, trust settings and handlers. Function options are evaluated for each connection. */
 export interface ServerPortOptions {
-  /** Whether calls are taken now. Where not, their streams are refused unseen, so that the caller may go elsewhere. */
+  /**
+   * Whether calls are currently accepted. If not, new streams are reset unread, so that the caller can safely retry
+   * elsewhere.
+   */
   readonly accepting?: () => boolean
   readonly host: string
   readonly port: number
-  /** The setting that chose the port, for errors. */
+  /** The setting that configures the port, for error messages. */
   readonly setting?: string
-  /** Asked for every TLS connection, so that a reload needs no restart; undefined: no TLS here. */
+  /** Called for every TLS connection, so that a reload needs no restart. Undefined disables TLS. */
   readonly identity: () => TlsIdentity | undefined
-  /** Whether everything is refused that is not mutual TLS; asked for every connection likewise. */
+  /** Whether to refuse every connection that is not mTLS. Also called for every connection. */
   readonly verifyIncoming: () => boolean
   /**
-   * Whether a client whose certificate has these names may speak TLS from the first byte, as servers of other datacenters
-   * do. Absent: every certificate of our CA may.
+   * Whether a client certificate with these names may use native TLS (from the first byte), as servers of other
+   * datacenters do. By default, any certificate from our CA may.
    */
   readonly admits?: (peerNames: readonly string[]) => boolean
-  /** Absent: certificates are only taken from the CA of the identity, and nobody is heard without one behind byte 7. */
+  /** If absent, only certificates from the identity's CA are accepted, and certificate-less TLS (byte 7) is refused. */
   readonly clientAgents?: ClientAgents | undefined
   readonly handlers: ServerPortHandlers
   readonly limits?: Partial<ServerPortLimits>
-  /** Counts what arrives on multiplexed connections and is not read yet. */
+  /** The memory budget for unread data on multiplexed connections. */
   readonly memory?: RequestMemory
   readonly clock?: Clock
   readonly log?: Logger

@@ -1,9 +1,9 @@
 /**
- * The server port: one address on which RPC, gossip from other datacenters, snapshots and gRPC arrive, told apart by the
- * first byte, or inside TLS by ALPN.
+ * The server RPC port, which multiplexes RPC, WAN gossip, snapshots and gRPC by a connection's first byte, or by ALPN
+ * inside TLS.
  *
- * What is refused is closed and counted, and its reason logged, at a limited rate because strangers can cause it. What is
- * accepted is handed to a handler as a stream; what the bytes on it mean is the handler's business.
+ * A refused connection is closed, counted and logged with its reason, rate-limited because unauthenticated clients can
+ * trigger it. An accepted connection is passed as a stream to its protocol's handler.
  *
  * Source: docs/protocol/rpc.md §1 and §2.
  */
@@ -35,13 +35,13 @@ import {
 import { askingContextOf, sameIdentity, type TlsIdentity } from './tls-identity.ts'
 import { YamuxSession } from './yamux-session.ts'
 
-/** The first byte of a connection, which says what protocol follows; from `firstNativeTls` on it is a TLS record. */
+/** A connection's first byte, which selects the protocol. Values from `firstNativeTls` up start a TLS record. */
 export const FIRST_BYTE = {
   rpc: 0,
   tls: 3,
   multiplex: 4,
   snapshot: 5,
-  /** TLS whose client has no certificate yet and asks for one. */
+  /** TLS for an auto-encrypt client that has no certificate yet and is requesting one. */
   tlsWithoutCertificate: 7,
   grpc: 8,
   firstNativeTls: 10,
@@ -65,27 +65,27 @@ const PROTOCOL_OF_ALPN = new Map<string, Protocol>([
   ['consul/wan-gossip/stream', 'gossipStream'],
 ])
 
-/** Connections of client agents that ask for a certificate, and how long each may take for it. */
+/** The limit and timeout for connections from client agents that are requesting a certificate. */
 const MAX_APPLICANTS = 128
 const APPLICANT_TIMEOUT_MS = 30_000
 
-/** Batches of frames, over all multiplexed connections, per turn of the event loop. */
+/** Frame batches processed per event-loop tick, across all multiplexed connections. */
 const BATCHES_PER_TURN = 16
 
 interface TlsServers {
   readonly identity: TlsIdentity
-  /** The CA of client agents; empty where they have none of their own. */
+  /** The client agents' CA, or empty if they have no separate CA. */
   readonly agentsCaPem: string
   readonly verifyIncoming: boolean
-  /** TLS from the first byte: the client's certificate is always demanded. */
+  /** TLS from the first byte. A client certificate is always required. */
   readonly native: TlsServer
   /** TLS after byte 3. */
   readonly inner: TlsServer
-  /** TLS after byte 7: no certificate is asked for. */
+  /** TLS after byte 7. No client certificate is requested. */
   readonly withoutCertificate: TlsServer
 }
 
-/** Listens on the server port (8300) and hands each stream to the handler of its protocol. */
+/** Listens on the server port (8300) and dispatches each stream to its protocol's handler. */
 export class ServerPort {
   readonly #options: ServerPortOptions
   readonly #limits: ServerPortLimits
@@ -97,9 +97,9 @@ export class ServerPort {
   readonly #pending: PendingConnections
   readonly #applicants: PendingConnections
   readonly #turns = new FairTurns(BATCHES_PER_TURN)
-  /** Connections that have said what they are for, by client. */
+  /** Established connections, by client. */
   readonly #known: FairPlaces<Socket>
-  /** Sessions whose other side may not have heard yet that this server goes away. */
+  /** Sessions whose peer has not yet acknowledged this server's GoAway. */
   readonly #unheard = new Set<YamuxSession>()
   #leaving = false
   #tls: TlsServers | undefined
@@ -134,7 +134,7 @@ export class ServerPort {
     this.#server.on('error', (error) => this.#log.warn('accept', 'cannot accept connection', { error: error.message }))
   }
 
-  /** Where it listens, with the port that the system chose for 0. */
+  /** The bound address, including an OS-assigned port. */
   get address(): { readonly host: string; readonly port: number } {
     return listeningAddress(this.#server) ?? { host: this.#options.host, port: this.#options.port }
   }
@@ -143,14 +143,17 @@ export class ServerPort {
     return this.#sockets.size
   }
 
-  /** Takes no more connections, and asks those who have one to begin no more calls on it; calls under way go on. */
+  /** Starts draining: stops accepting connections and sends GoAway on existing sessions. In-flight calls continue. */
   goAway(): void {
     this.#leaving = true
     this.#server.close()
     for (const session of this.#sessions) this.#goAway(session)
   }
 
-  /** Connections on which calls may still arrive after `goAway()`, from those who have not heard of it. */
+  /**
+   * The number of connections on which calls may still arrive after `goAway()`, because the peer has not acknowledged
+   * it.
+   */
   get unheardCount(): number {
     return this.#pending.count + this.#unheard.size
   }
@@ -160,7 +163,7 @@ export class ServerPort {
     void session.confirmGoAway().then(() => this.#unheard.delete(session))
   }
 
-  /** Stops listening, says good-bye on multiplexed connections and closes all. */
+  /** Stops listening, sends GoAway on multiplexed connections, and closes all connections. */
   async close(): Promise<void> {
     const closed = this.#server.listening ? once(this.#server, 'close') : undefined
     this.#server.close()
@@ -181,7 +184,7 @@ export class ServerPort {
     this.#firstByte(socket, (byte) => this.#onFirstByte(socket, byte))
   }
 
-  /** Counts a connection that has said what it is for, until it closes. @returns false when its client has too many */
+  /** Counts an established connection until it closes. @returns false if its client has too many */
   #admit(stream: Socket, { client }: ConnectionInfo): boolean {
     this.#pending.known(stream)
     const { connectionsPerClient } = this.#limits
@@ -192,7 +195,7 @@ export class ServerPort {
     return true
   }
 
-  /** Takes one byte off the stream. */
+  /** Reads one byte from the stream. */
   #firstByte(stream: Socket, then: (byte: number) => void): void {
     const stop = () => {
       stream.removeListener('readable', onReadable)
@@ -205,7 +208,7 @@ export class ServerPort {
       stop()
       then(byte[0] ?? 0)
     }
-    // A connection that closes without a word is a probe of the port: nothing to report.
+    // A connection that closes without sending anything is a port probe and is not logged.
     const onEnd = () => {
       stop()
       stream.destroy()
@@ -224,12 +227,12 @@ export class ServerPort {
     if (native || applies || byte === FIRST_BYTE.tls) {
       const servers = this.#tlsServers()
       if (!servers) return this.#refuse(socket, 'TLS is not configured')
-      // Without a CA of our own the runtime would trust every public one.
+      // Without a configured CA, Node would trust all public CAs.
       const verified = native || (!applies && this.#options.verifyIncoming())
       if (verified && servers.identity.caPem.trim() === '') return this.#refuse(socket, 'TLS needs a CA')
       if (native) socket.unshift(Buffer.from([byte]))
       const server = native ? servers.native : applies ? servers.withoutCertificate : servers.inner
-      // Who ends the connection within the handshake has refused us: there is nothing to wait for.
+      // A client that closes its side during the handshake has rejected us, so do not keep the socket half open.
       socket.allowHalfOpen = false
       return void server.emit('connection', socket)
     }
@@ -301,7 +304,7 @@ export class ServerPort {
         withoutCertificate: this.#tlsServer(identity, { requestCert: false }, (socket) => this.#onApplicant(socket)),
       }
     } catch (error) {
-      // The last good identity goes on serving; without one there is no TLS.
+      // Keep serving with the last valid identity. If there is none, TLS is unavailable.
       this.#log.warn('identity', 'cannot use certificate, key or CA', { error: messageOf(error) })
     }
     return this.#tls

@@ -1,10 +1,10 @@
 /**
- * What one side of a TLS connection shows, trusts and insists on; and the cipher suites of TLS 1.2 by the names that
- * configurations give them, which are IANA's.
+ * TLS identities (certificate, key, trusted CAs and protocol requirements), and the TLS 1.2 cipher suites by the IANA
+ * names that configurations use.
  *
- * Cipher suites are chosen for TLS 1.2 only: those of TLS 1.3 are all good, and always offered.
+ * Cipher suites are configurable only for TLS 1.2. All TLS 1.3 suites are secure and always offered.
  *
- * Source: IANA's registry of TLS cipher suites; OpenSSL's ciphers(1) for its own names of them.
+ * Source: IANA's registry of TLS cipher suites; OpenSSL's ciphers(1) for the OpenSSL names.
  */
 import { constants } from 'node:crypto'
 import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
@@ -14,13 +14,15 @@ export interface TlsIdentity {
   readonly caPem: string
   readonly certPem: string
   readonly keyPem: string
-  /** The oldest TLS that is spoken; TLSv1.2 unless said. */
+  /** The minimum TLS version. Defaults to TLSv1.2. */
   readonly minVersion?: 'TLSv1.2' | 'TLSv1.3'
-  /** Cipher suites of TLS 1.2, keys of CIPHER_SUITES; the runtime's choice unless said. */
+  /** TLS 1.2 cipher suites, as keys of CIPHER_SUITES. Defaults to Node's selection. */
   readonly cipherSuites?: readonly string[]
 }
 
-/** Cipher suites of TLS 1.2: IANA's name, and OpenSSL's. Those without ECDHE have no forward secrecy. */
+/**
+ * Maps the IANA names of TLS 1.2 cipher suites to their OpenSSL names. Suites without ECDHE have no forward secrecy.
+ */
 export const CIPHER_SUITES: Readonly<Record<string, string>> = {
   TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256: 'ECDHE-ECDSA-AES128-GCM-SHA256',
   TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384: 'ECDHE-ECDSA-AES256-GCM-SHA384',
@@ -40,10 +42,13 @@ export const CIPHER_SUITES: Readonly<Record<string, string>> = {
   TLS_RSA_WITH_AES_256_CBC_SHA: 'AES256-SHA',
 }
 
-/** Without these in its list, the runtime would speak no TLS 1.3 at all. */
+/** Node disables TLS 1.3 entirely unless its suites are in the cipher list. */
 const OF_TLS13 = DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_'))
 
-/** The identity as the runtime takes it, for either side. Without a CA there is no `ca`: who verifies has to look. */
+/**
+ * Converts an identity to Node's secure context options, for a client or server. Without a CA, `ca` is omitted, so a
+ * caller that verifies peers must check for that case.
+ */
 export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
   const { caPem, certPem, keyPem, minVersion = 'TLSv1.2', cipherSuites = [] } = identity
   const chosen = cipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? [])
@@ -57,8 +62,8 @@ export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
 }
 
 /**
- * The same for a server that asks for client certificates. Sessions are not resumed there: the runtime would accept the
- * certificate of the first handshake long after it has expired, since each session leads to a next one.
+ * Secure context options for a server that requests client certificates. Session resumption is disabled: each session
+ * yields a new ticket, so Node would accept the first handshake's certificate long after it has expired.
  */
 export function askingContextOf(identity: TlsIdentity): SecureContextOptions {
   return { ...secureContextOf(identity), secureOptions: constants.SSL_OP_NO_TICKET }
@@ -67,11 +72,12 @@ export function askingContextOf(identity: TlsIdentity): SecureContextOptions {
 const contexts = new WeakMap<TlsIdentity, SecureContext>()
 
 /**
- * The one secure context of an identity, for all connections that are made with it. Each context holds its certificates
- * once more outside of the heap, where no collection is due for a long time: one for each connection takes hundreds of MB.
+ * Returns the cached secure context of an identity, shared by all its connections. Each context keeps an off-heap copy
+ * of its certificates, which the garbage collector is slow to free, so a context per connection would take hundreds of
+ * MB.
  *
- * @param identity - the same object for as long as its content is the same
- * @throws what the runtime says of a certificate, key or CA that cannot be used
+ * @param identity - must be the same object for as long as its content is unchanged
+ * @throws Node's error for an unusable certificate, key or CA
  */
 export function sharedContextOf(identity: TlsIdentity): SecureContext {
   const known = contexts.get(identity)
@@ -81,7 +87,7 @@ export function sharedContextOf(identity: TlsIdentity): SecureContext {
   return made
 }
 
-/** Whether both make the same secure context. */
+/** Whether two identities produce the same secure context. */
 export function sameIdentity(a: TlsIdentity, b: TlsIdentity): boolean {
   const fields = ({ caPem, certPem, keyPem, minVersion = 'TLSv1.2', cipherSuites = [] }: TlsIdentity) =>
     JSON.stringify([caPem, certPem, keyPem, minVersion, cipherSuites])

@@ -1,7 +1,7 @@
 /**
- * Unix sockets as ports: the file is made anew at each start, with the owner and mode that are asked for.
+ * Listens on Unix sockets. The socket file is recreated at each start with the configured owner and mode.
  *
- * A socket on which somebody answers is in use, and a file that is no socket is not ours to remove.
+ * A socket that accepts connections is in use, and a file that is not a socket is never removed.
  */
 
 import { once } from 'node:events'
@@ -10,10 +10,10 @@ import { connect, type Server } from 'node:net'
 import { codeOf, messageOf } from '#base'
 import { netError } from './errors.ts'
 
-/** Connections that wait to be accepted. */
+/** The accept backlog. */
 const BACKLOG = 1024
 
-/** The file of a Unix socket: its path, and its mode and owner where they are not to be those that the system gives. */
+/** A Unix socket file: its path, and an optional mode and owner. */
 export interface SocketFile {
   readonly path: string
   /** Permission bits. */
@@ -26,7 +26,7 @@ function failure(path: string, reason: string, cause?: unknown): Error {
   return netError('SOCKET_FAILED', { path, reason }, cause)
 }
 
-/** Resolves when `server` listens, for those whom the file lets in. @throws SOCKET_FAILED */
+/** Resolves when `server` is listening and the file has its owner and mode. @throws SOCKET_FAILED */
 export async function listenOnSocket(server: Server, file: SocketFile): Promise<void> {
   const { path } = file
   await clear(path)
@@ -44,11 +44,11 @@ export async function listenOnSocket(server: Server, file: SocketFile): Promise<
   }
 }
 
-/** Clears the way for a new socket. @throws SOCKET_FAILED */
+/** Removes a stale socket file. @throws SOCKET_FAILED */
 async function clear(path: string): Promise<void> {
   const found = lstatSync(path, { throwIfNoEntry: false })
   if (found === undefined) return
-  if (!found.isSocket()) throw failure(path, 'there is a file that is no socket')
+  if (!found.isSocket()) throw failure(path, 'the path exists and is not a socket')
   if (await answers(path)) throw failure(path, 'it is in use')
   rmSync(path, { force: true })
 }
@@ -61,12 +61,14 @@ function answers(path: string): Promise<boolean> {
       resolve(answer)
     }
     socket.once('connect', () => settle(true))
-    // A socket that this user may not open, or whose queue is full, is somebody's.
+    // A socket that this user cannot open, or whose backlog is full, counts as in use.
     socket.once('error', (error) => settle(!['ECONNREFUSED', 'ENOENT'].includes(codeOf(error) ?? '')))
   })
 }
 
-/** Gives an open socket's file to whom it is for. The mode comes last: nobody gets in before the owner is right. */
+/**
+ * Sets the socket file's owner and mode. The mode is set last, so that no one can connect before the owner is correct.
+ */
 function own({ path, mode, userId = -1, groupId = -1 }: SocketFile): void {
   if (userId !== -1 || groupId !== -1) chownSync(path, userId, groupId)
   if (mode !== undefined) chmodSync(path, mode)

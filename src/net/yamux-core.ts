@@ -1,8 +1,8 @@
 /**
- * The yamux session as a value: what each frame and each wish of the user changes, and what is to be sent for it.
+ * The yamux session state machine: how each frame and each local operation changes the state, and which frames to send.
  *
- * `stepYamux(state, input, nowMs)` changes `state` in place and returns effects; it knows no socket, clock or Duplex
- * (yamux-session.ts drives it). Send windows, receive windows, half-closes, resets, go-away and keep-alive are here.
+ * `stepYamux(state, input, nowMs)` mutates `state` and returns effects. It uses no socket, clock or Duplex;
+ * yamux-session.ts drives it. It implements flow-control windows, half-close, resets, GoAway and keepalive.
  *
  * Source: yamux specification, version 0; docs/protocol/rpc.md §3.
  */
@@ -24,7 +24,7 @@ import {
   type YamuxState,
 } from './yamux-state.ts'
 
-/** Applies one input to the state, which it changes in place, and returns what the caller has to do, in order. */
+/** Applies one input to the state in place, and returns the effects for the caller to perform in order. */
 export function stepYamux(state: YamuxState, input: YamuxInput, nowMs: number): YamuxEffect[] {
   const out: YamuxEffect[] = []
   switch (input.type) {
@@ -126,18 +126,19 @@ function onHeader(state: YamuxState, header: FrameHeader, nowMs: number, out: Ya
   if ((header.flags & FLAG.fin) !== 0 && complete) onRemoteFin(state, header.stream, stream, out)
 }
 
-/** @returns false when nothing else of the frame counts */
+/** @returns false if the rest of the frame must be ignored */
 function onSyn(state: YamuxState, header: FrameHeader, out: YamuxEffect[]): boolean {
   const theirs = header.stream % 2 === (state.role === 'server' ? 1 : 0)
   if (!theirs) {
-    fatal(out, `open of stream ${header.stream}, an id of this side`)
+    fatal(out, `the peer opened stream ${header.stream}, whose ID is reserved for this side`)
     return false
   }
   if (state.streams.has(header.stream)) {
     fatal(out, `duplicate open of stream ${header.stream}`)
     return false
   }
-  // One that the other side opened before it heard that we go is still taken: it may carry what must not be sent twice.
+  // A stream that the peer opened before it received our GoAway is still accepted, because its request may not be safe
+  // to retry.
   if (!state.accepting || state.streams.size >= MAX_STREAMS) {
     state.refused++
     out.push(control(FRAME.windowUpdate, FLAG.rst, header.stream))
@@ -199,7 +200,7 @@ function nextPing(state: YamuxState): number {
 function onGoAway(state: YamuxState, header: FrameHeader, out: YamuxEffect[]) {
   if (header.length !== GO_AWAY.normal) {
     const reason = header.length === GO_AWAY.protocolError ? 'a protocol error' : `error ${header.length}`
-    return fatal(out, `the other side reports ${reason}`)
+    return fatal(out, `the peer reports ${reason}`)
   }
   state.remoteGoAway = true
   out.push({ type: 'remoteGoAway', code: header.length })
@@ -225,7 +226,7 @@ function onWrite(state: YamuxState, id: number, bytes: Buffer, out: YamuxEffect[
   flush(id, stream, out)
 }
 
-/** Sends what the window lets through, in frames of bounded size. */
+/** Sends as much as the window allows, in frames of bounded size. */
 function flush(id: number, stream: StreamState, out: YamuxEffect[]): void {
   if (!stream.pending) return
   while (stream.pending.length > 0 && stream.sendWindow > 0) {
@@ -239,7 +240,7 @@ function flush(id: number, stream: StreamState, out: YamuxEffect[]): void {
   out.push({ type: 'written', stream: id })
 }
 
-/** Grants the sender more when at least half of the window was read. */
+/** Sends a window update once at least half of the window has been read. */
 function onConsumed(state: YamuxState, id: number, bytes: number, out: YamuxEffect[]) {
   const stream = state.streams.get(id)
   if (!stream) return
@@ -250,7 +251,7 @@ function onConsumed(state: YamuxState, id: number, bytes: number, out: YamuxEffe
   stream.consumed = 0
 }
 
-/** The driver ends a stream only after its last write was reported as written. */
+/** The driver closes a stream only after its last write was reported as written. */
 function onEnd(state: YamuxState, id: number, out: YamuxEffect[]) {
   const stream = state.streams.get(id)
   if (!stream || stream.finSent) return

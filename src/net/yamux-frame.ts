@@ -1,8 +1,8 @@
 /**
- * Yamux frames as bytes: a 12-byte header, and for data frames the payload behind it.
+ * Encodes and parses yamux frames: a 12-byte header, followed by a payload for data frames.
  *
- * The parser never collects a payload: it hands on what is there, as views of the bytes that came in, and remembers how
- * much of the current payload is still to come. A frame may be split anywhere. What frames mean is yamux-core.ts.
+ * The parser never buffers a payload. It emits views of the received bytes and tracks how much of the payload remains,
+ * so a frame may be split anywhere. yamux-core.ts interprets the frames.
  *
  * Source: yamux specification, version 0; docs/protocol/rpc.md §3.
  */
@@ -17,7 +17,7 @@ export type FrameType = (typeof FRAME)[keyof typeof FRAME]
 export const FLAG = { syn: 1, ack: 2, fin: 4, rst: 8 } as const
 export const GO_AWAY = { normal: 0, protocolError: 1, internalError: 2 } as const
 
-/** The header of a frame, in which `length` means something else for each type. */
+/** A frame header. The meaning of `length` depends on the type. */
 export interface FrameHeader {
   readonly type: FrameType
   readonly flags: number
@@ -41,7 +41,7 @@ function isFrameType(value: number | undefined): value is FrameType {
   return value !== undefined && value <= FRAME.goAway
 }
 
-/** @throws YAMUX_PROTOCOL for another version or an unknown type */
+/** @throws YAMUX_PROTOCOL for an unsupported version or an unknown type */
 export function decodeFrameHeader(bytes: Buffer): FrameHeader {
   const [version, type] = bytes
   if (version !== YAMUX_VERSION) throw netError('YAMUX_PROTOCOL', { reason: `frame of version ${version}` })
@@ -49,14 +49,17 @@ export function decodeFrameHeader(bytes: Buffer): FrameHeader {
   return { type, flags: bytes.readUInt16BE(2), stream: bytes.readUInt32BE(4), length: bytes.readUInt32BE(8) }
 }
 
-/** What the parser finds, in order. A data frame is one header, then payload pieces that add up to its length. */
+/**
+ * Receives the parser's output in order. A data frame is one header followed by payload pieces that add up to its
+ * length.
+ */
 export interface FrameSink {
   onHeader(header: FrameHeader): void
-  /** `last` with the piece that completes the frame; never called for a frame without payload. */
+  /** `last` is true for the piece that completes the frame. Never called for a frame without a payload. */
   onPayload(header: FrameHeader, piece: Buffer, last: boolean): void
 }
 
-/** Finds the frames in a stream of bytes and passes them to its sink. */
+/** Parses frames from a byte stream and passes them to its sink. */
 export class FrameParser {
   readonly #sink: FrameSink
   readonly #partial = Buffer.alloc(YAMUX_HEADER_BYTES)
@@ -69,9 +72,9 @@ export class FrameParser {
   }
 
   /**
-   * @param maxFrames - headers after which it stops, whatever is left
-   * @returns how many bytes it has taken
-   * @throws YAMUX_PROTOCOL; the connection is then beyond repair
+   * @param maxFrames - stop after this many headers, even if bytes remain
+   * @returns the number of bytes consumed
+   * @throws YAMUX_PROTOCOL, after which the connection is unusable
    */
   push(chunk: Buffer, maxFrames = Number.POSITIVE_INFINITY): number {
     let at = 0

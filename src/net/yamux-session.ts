@@ -1,9 +1,9 @@
 /**
- * A yamux session over a connection: drives the core with the connection's bytes and the process's time, and gives each
- * stream as a Duplex.
+ * A yamux session over a connection: feeds the connection's bytes and the clock into the state machine, and exposes
+ * each stream as a Duplex.
  *
- * Bytes waiting to be sent are bounded: when the connection does not drain, writers wait and only answers (window
- * updates, pongs) still go out, up to a limit at which the session ends.
+ * The send buffer is bounded. When the connection does not drain, writers wait (backpressure) and only control frames
+ * (window updates, pongs) are still sent, up to a limit at which the session is closed.
  *
  * Source: docs/protocol/rpc.md §3.
  */
@@ -27,31 +27,36 @@ import { YamuxStream } from './yamux-stream.ts'
 
 export const KEEPALIVE_INTERVAL_MS = 30_000
 const FRAMES_PER_TURN = 16
-/** Answers that may wait for a connection that does not drain. */
+/** Maximum bytes of control frames queued on a connection that does not drain. */
 export const MAX_WAITING_ANSWER_BYTES = 1024 * 1024
-/** Payloads up to this size are copied behind their header: one write instead of two. */
+/** Payloads up to this size are concatenated with their header, to make one write instead of two. */
 const COPY_BELOW_BYTES = 1024
-/** After a stall of this process a pong may lie unread in the socket: it gets this long to be read. */
+/**
+ * After this process stalls, a pong may be waiting unread in the socket. This is the extra time allowed for reading it.
+ */
 const STALL_GRACE_MS = 200
-/** How long the last bytes of a closed session may take to leave. */
+/** How long a closed session may take to flush its last bytes. */
 const CLOSE_GRACE_MS = 2000
 
-/** Which side of the session this is, and what happens to streams that the other side opens. */
+/** The session's role, and how it handles streams that the peer opens. */
 export interface YamuxSessionOptions {
   readonly role: 'client' | 'server'
   readonly clock?: Clock
-  /** Streams that the other side opens. Without it they are reset. */
+  /** Called for each stream that the peer opens. If absent, such streams are reset. */
   readonly onStream?: (stream: YamuxStream) => void
-  /** Whether they are taken now; where not they are reset unseen, which tells the other side that nothing was done. */
+  /**
+   * Whether new streams are currently accepted. If not, they are reset unread, which tells the peer that nothing was
+   * processed.
+   */
   readonly accepting?: () => boolean
   /**
-   * Asks for a turn to take some frames, where many connections have to share the time: hundreds of streams may be opened at
-   * once. Undefined when it has come at once.
+   * Waits for this session's turn to process some frames, so that connections share the event loop fairly even if
+   * hundreds of streams open at once. Returns undefined if there is no need to wait.
    */
   readonly turn?: () => Promise<void> | undefined
-  /** Counts what other sides sent and nobody reads yet; shared by all sessions of a server. */
+  /** The memory budget for received but unread data, shared by all sessions of a server. */
   readonly memory?: RequestMemory
-  /** Once, when the session is over; the error is undefined after an orderly end. */
+  /** Called once when the session closes. The error is undefined after a graceful close. */
   readonly onClose?: (error: Error | undefined) => void
 }
 
@@ -60,7 +65,7 @@ interface WaitingWrite {
   readonly bytes: Buffer
 }
 
-/** One end of a yamux session, which carries many streams over one connection and ends with it. */
+/** One end of a yamux session, which multiplexes streams over one connection and closes with it. */
 export class YamuxSession implements RequestHolder {
   readonly clock: Clock
   readonly #connection: Duplex
@@ -78,7 +83,7 @@ export class YamuxSession implements RequestHolder {
   #lastOpened: YamuxStream | HanseError | undefined
   #closed = false
   #onHeard: (() => void) | undefined
-  /** The last round trip of a keep-alive ping. */
+  /** The round-trip time of the last keepalive ping. */
   roundTripMs: number | undefined
 
   constructor(connection: Duplex, options: YamuxSessionOptions) {
@@ -116,9 +121,9 @@ export class YamuxSession implements RequestHolder {
   }
 
   /**
-   * Opens a stream; waits while the other side has too many opens to acknowledge.
+   * Opens a stream, waiting first if too many opens are unacknowledged.
    *
-   * @throws YAMUX_SHUTDOWN, YAMUX_GO_AWAY, YAMUX_STREAMS, or the signal's reason
+   * @throws YAMUX_SHUTDOWN, YAMUX_GO_AWAY, YAMUX_STREAMS, or the signal's abort reason
    */
   async openStream(signal?: AbortSignal): Promise<YamuxStream> {
     signal?.throwIfAborted()
@@ -149,14 +154,14 @@ export class YamuxSession implements RequestHolder {
     })
   }
 
-  /** Asks the other side to open no more streams, and opens none itself; those that are open go on. */
+  /** Sends GoAway, after which neither side opens new streams. Existing streams continue. */
   goAway(): void {
     this.#step({ type: 'goAway' })
   }
 
   /**
-   * Goes away as `goAway()` does, and resolves when the other side has heard it and all that it sent before it heard is
-   * here, or when the session has ended. Called once.
+   * Sends GoAway like `goAway()`, and resolves when the peer has acknowledged it and all of the peer's earlier frames
+   * have arrived, or when the session closes. Call it only once.
    */
   confirmGoAway(): Promise<void> {
     if (this.#closed) return Promise.resolve()
@@ -166,13 +171,13 @@ export class YamuxSession implements RequestHolder {
     })
   }
 
-  /** Says good-bye, then ends the connection. Streams that are still open are cut. */
+  /** Sends GoAway and closes the connection. Streams that are still open are aborted. */
   close(): void {
     this.goAway()
     this.destroy()
   }
 
-  /** Ends the session at once; every stream that had not ended fails. */
+  /** Closes the session immediately. Every stream that has not finished fails. */
   destroy(error?: Error): void {
     if (this.#closed) return
     this.#closed = true
@@ -287,7 +292,7 @@ export class YamuxSession implements RequestHolder {
     stream?.destroy(error)
   }
 
-  /** The window took all of it; the writer goes on once the connection drained too. */
+  /** The whole write fitted in the window. The writer continues once the connection has drained too. */
   #onWritten(id: number): void {
     if (!this.#connection.writableNeedDrain) this.#settleWrite(id, null)
   }

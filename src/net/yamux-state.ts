@@ -1,35 +1,35 @@
 /**
- * What a yamux session remembers, what can happen to it, and what it wants done: the values that yamux-core.ts works on.
+ * The state, inputs and effects of the yamux state machine in yamux-core.ts.
  *
  * Source: yamux specification, version 0; docs/protocol/rpc.md §3.
  */
 import type { HanseError } from '#base'
 import type { FrameHeader } from './yamux-frame.ts'
 
-/** Bytes that may be under way before the receiver has to grant more, each way, per stream. */
+/** The initial flow-control window: bytes that may be in flight per stream and direction before a window update. */
 export const INITIAL_WINDOW_BYTES = 256 * 1024
-/** Longest payload put into one frame, so that a bulk stream leaves gaps for the others. */
+/** Maximum payload per frame, so that a bulk stream does not starve the others. */
 export const MAX_FRAME_PAYLOAD_BYTES = 64 * 1024
-/** Opens that the other side has not acknowledged yet. */
+/** Maximum stream opens that the peer has not yet acknowledged. */
 export const ACCEPT_BACKLOG = 256
-/** Streams of one session, both directions together. */
+/** Maximum streams per session, inbound and outbound combined. */
 export const MAX_STREAMS = 1024
-/** An open that is not acknowledged for that long ends the session. */
+/** The session is closed if a stream open is not acknowledged within this time. */
 export const STREAM_OPEN_TIMEOUT_MS = 75_000
-/** A ping that is not answered for that long ends the session. */
+/** The session is closed if a ping is not answered within this time. */
 export const KEEPALIVE_TIMEOUT_MS = 10_000
 export const MAX_WINDOW_BYTES = 0xffff_ffff
 export const MAX_STREAM_ID = 0xffff_ffff
 
-/** What a session remembers of one open stream; windows are in bytes. */
+/** The state of one open stream. Windows are in bytes. */
 export interface StreamState {
   sendWindow: number
   recvWindow: number
   /** Bytes the user has read since the last window update. */
   consumed: number
-  /** Bytes that the user has written and the window does not allow to send yet. */
+  /** Written bytes that the send window does not yet allow to be sent. */
   pending: Buffer | undefined
-  /** The user has ended its side; FIN goes out as soon as nothing is pending. */
+  /** The local side has closed the stream. FIN is sent as soon as nothing is pending. */
   ending: boolean
   finSent: boolean
   finReceived: boolean
@@ -37,7 +37,7 @@ export interface StreamState {
   unackedSinceMs: number | undefined
 }
 
-/** All that a session remembers. A client opens streams with odd numbers, a server with even ones. */
+/** The state of a session. A client opens streams with odd IDs, and a server with even IDs. */
 export interface YamuxState {
   readonly role: 'client' | 'server'
   readonly streams: Map<number, StreamState>
@@ -45,17 +45,17 @@ export interface YamuxState {
   unacked: number
   remoteGoAway: boolean
   localGoAway: boolean
-  /** The ping behind our own go away: its answer says that the other side has heard it. */
+  /** The ID of the ping sent after our GoAway. Its pong confirms that the peer has received the GoAway. */
   goAwayPing: number | undefined
-  /** Whether streams that the other side opens are taken; they are reset without an acknowledgement where not. */
+  /** Whether streams opened by the peer are accepted. If not, they are reset without an acknowledgement. */
   accepting: boolean
   ping: { readonly id: number; readonly sentAtMs: number } | undefined
   nextPing: number
-  /** Inbound streams refused, because of MAX_STREAMS or while none are taken. */
+  /** The number of inbound streams refused, because of MAX_STREAMS or while not accepting. */
   refused: number
 }
 
-/** What can happen to a session: a frame arrives, the user of a stream does something, or a ping is due. */
+/** An input to the state machine: a received frame, a local stream operation, or a keepalive tick. */
 export type YamuxInput =
   | { readonly type: 'header'; readonly header: FrameHeader }
   | { readonly type: 'payload'; readonly header: FrameHeader; readonly piece: Buffer; readonly last: boolean }
@@ -65,28 +65,28 @@ export type YamuxInput =
   | { readonly type: 'end'; readonly stream: number }
   | { readonly type: 'reset'; readonly stream: number }
   | { readonly type: 'goAway' }
-  /** Go away, and ask whether it was heard. */
+  /** Sends GoAway, followed by a ping to confirm its receipt. */
   | { readonly type: 'confirmGoAway' }
   | { readonly type: 'keepAlive' }
 
-/** What the driver of a session has to do or to tell after a step. After `fatal` the session is over. */
+/** An action that the driver must perform or report after a step. After `fatal`, the session is closed. */
 export type YamuxEffect =
   | { readonly type: 'send'; readonly header: FrameHeader; readonly payload?: Buffer }
   | { readonly type: 'opened'; readonly stream: number }
   | { readonly type: 'openRefused'; readonly error: HanseError }
   | { readonly type: 'accepted'; readonly stream: number }
-  /** An open was acknowledged: another one may follow. */
+  /** A stream open was acknowledged, so another may be started. */
   | { readonly type: 'acknowledged'; readonly stream: number }
   | { readonly type: 'data'; readonly stream: number; readonly bytes: Buffer }
   | { readonly type: 'remoteEnd'; readonly stream: number }
-  /** `refused`: before it was acknowledged, so that nobody there has seen anything of it. */
+  /** `refused` means that the stream was reset before it was acknowledged, so the peer processed none of it. */
   | { readonly type: 'remoteReset'; readonly stream: number; readonly refused: boolean }
-  /** All of the last write is on its way. */
+  /** The last write has been sent in full. */
   | { readonly type: 'written'; readonly stream: number }
-  /** Both sides are done; the id is forgotten. */
+  /** Both sides have closed the stream, and its ID is released. */
   | { readonly type: 'finished'; readonly stream: number }
   | { readonly type: 'pong'; readonly roundTripMs: number }
-  /** The other side knows that we go, and all that it sent before it knew is here. */
+  /** The peer has received our GoAway, and all of its earlier frames have arrived. */
   | { readonly type: 'goAwayHeard' }
   | { readonly type: 'remoteGoAway'; readonly code: number }
   | { readonly type: 'fatal'; readonly error: HanseError }

@@ -1,28 +1,29 @@
 /**
  * One yamux stream as a Node Duplex.
  *
- * What arrived and is not read yet waits here; it is bounded by the receive window, because the session reports bytes as
- * consumed only when the reader took them. A write is finished when the window and the socket took all of it.
+ * Received data is buffered here until it is read. The receive window bounds the buffer, because bytes are reported as
+ * consumed only when the reader takes them. A write completes when both the send window and the socket have accepted
+ * all of it.
  */
 import { Duplex } from 'node:stream'
 import type { Clock, Timer } from '#base'
 import { appendChunk } from './chunks.ts'
 
-/** A stream whose writing end is closed is reset when the other end does not close for that long. */
+/** A half-closed stream is reset if the peer does not close its side within this time. */
 export const HALF_CLOSED_TIMEOUT_MS = 300_000
 
-/** What a stream needs of its session. */
+/** The session interface that a stream depends on. */
 export interface StreamOwner {
   readonly clock: Clock
   writeStream(id: number, bytes: Buffer, done: (error?: Error | null) => void): void
   consumedStream(id: number, bytes: number): void
-  /** Tells the session by how many bytes the data that streams hold for their readers has grown or shrunk. */
+  /** Reports a change in the number of buffered, unread bytes to the session. */
   unreadChanged(byBytes: number): void
   endStream(id: number): void
   resetStream(id: number): void
 }
 
-/** A stream of a session. Destroying one that has not ended resets it for the other end. */
+/** A stream of a session. Destroying an unfinished stream sends a reset to the peer. */
 export class YamuxStream extends Duplex {
   readonly id: number
   readonly #owner: StreamOwner
@@ -37,16 +38,16 @@ export class YamuxStream extends Duplex {
     super({ allowHalfOpen: true, readableHighWaterMark: 64 * 1024, writableHighWaterMark: 64 * 1024 })
     this.id = id
     this.#owner = owner
-    // A reset must not bring the process down when nobody listens for errors; readers see it as 'close' all the same.
+    // A reset must not crash the process if there is no error listener. Readers still get 'close'.
     this.on('error', () => {})
   }
 
-  /** Whether the other end has closed its writing side. */
+  /** Whether the peer has half-closed the stream. */
   get remoteEnded(): boolean {
     return this.#remoteEnded
   }
 
-  /** Called by the session with what arrived. */
+  /** Called by the session with received data. */
   receive(bytes: Buffer): void {
     appendChunk(this.#waiting, bytes)
     this.#unreadBytes += bytes.length
@@ -56,12 +57,12 @@ export class YamuxStream extends Duplex {
 
   #report(): void {
     const byBytes = this.#unreadBytes - this.#reportedBytes
-    // The owner may end this stream within the call.
+    // Update first, because the owner may destroy this stream during the call.
     this.#reportedBytes = this.#unreadBytes
     if (byBytes !== 0) this.#owner.unreadChanged(byBytes)
   }
 
-  /** Called by the session when the other end closed its writing side. */
+  /** Called by the session when the peer half-closes the stream. */
   receiveEnd(): void {
     this.#remoteEnded = true
     this.#halfClosed?.cancel()
