@@ -1,4 +1,6 @@
-/** `hanse connect envoy`: finds or registers the proxy, and starts Envoy for it. */
+/**
+ * Implements `hanse connect envoy`: finds or registers the proxy, builds its bootstrap configuration, and starts Envoy.
+ */
 import { type HostPort, parseHostPort } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN } from '#mesh'
@@ -16,17 +18,21 @@ import { xdsServer } from './xds-server.ts'
 
 const ADMIN: HostPort = { host: '127.0.0.1', port: 19_000 }
 const MAX_SOCKET_PATH_BYTES = 107
+const SOCKET_PATH_RULE = `an absolute path of at most ${MAX_SOCKET_PATH_BYTES} bytes`
 const METRICS_PATH = '/metrics'
-/** Gateways for callers outside of the mesh, whose load balancers ask whether they are ready. */
+/**
+ * Gateways that accept traffic from outside the mesh. They get a readiness endpoint by default, for load balancer
+ * health checks.
+ */
 const ASKED_BY_BALANCERS: ReadonlySet<string> = new Set(['ingress-gateway', 'api-gateway'])
 
-/** Prints the bootstrap, or becomes Envoy. @returns the exit status */
+/** Prints the bootstrap configuration, or replaces this process with Envoy. @returns the exit status */
 export async function runEnvoy(context: CommandContext): Promise<number> {
   const { flags, args, env, print } = context
   const kind = gatewayKind(flags)
   const wanted = wantedProxy(flags, kind)
   const isPrinted = flags.bool('bootstrap')
-  // What is missing on this machine is said before anything is registered.
+  // Check the Envoy binary first, so that a failure leaves no registration behind.
   const program = isPrinted ? '' : findEnvoy(context)
   if (!isPrinted && !flags.bool('ignore-envoy-compatibility')) await checkEnvoy(program, context)
   const http = clientOptions(context)
@@ -35,7 +41,8 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   try {
     const agent = new AgentApi(client, context.signal)
     if (flags.bool('register')) await registerGateway(flags, agent, kind)
-    bootstrap = await makeBootstrap(context, agent, http, await proxyOf(flags, agent, wanted))
+    const proxy = await proxyOf(flags, agent, wanted)
+    bootstrap = await envoyBootstrap(context, agent, http, proxy, settingsOf(flags, proxy))
   } finally {
     client.close()
   }
@@ -44,43 +51,69 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   return 0
 }
 
-async function makeBootstrap(
-  context: CommandContext,
+/** The parts of an Envoy bootstrap that come from the command line and not from the proxy's registration. */
+export interface EnvoySettings {
+  /** The proxy's catalog node, if it is not the agent's node. */
+  readonly node?: string
+  /** The address of the admin interface, or the path of its Unix socket. */
+  readonly admin: HostPort | string
+  readonly adminLog?: string
+  /** The address of the readiness endpoint. */
+  readonly ready?: HostPort
+  readonly answersLifecycle: boolean
+  readonly prometheus: ReturnType<typeof prometheusSettings>
+  readonly omitDeprecatedTags: boolean
+}
+
+/**
+ * Returns the Envoy bootstrap JSON for a registered proxy. It contains the ACL token of `http`.
+ *
+ * @param context - its `-grpc-*` flags and CONSUL_GRPC_* variables select the xDS server
+ * @throws the errors of xdsServer()
+ */
+export async function envoyBootstrap(
+  context: Pick<CommandContext, 'flags' | 'env' | 'warn'>,
   agent: AgentApi,
   http: HttpClientOptions,
   proxy: ProxyService,
+  settings: EnvoySettings,
 ): Promise<string> {
-  const { flags, env } = context
-  const node = flags.string('node-name')
   const { Config, AccessLogs, DestinationServiceName } = proxy.Proxy
-  const adminLog = flags.string('admin-access-log-path')
-  const ready = readyAddress(flags, proxy)
-  const backendPort = flags.number('prometheus-backend-port')
-  const service = serviceMetrics(flags)
   const bootstrap = bootstrapOf({
+    ...settings,
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
     datacenter: proxy.Datacenter,
-    ...(node === undefined ? {} : { node }),
     server: await xdsServer(context, agent, http, proxy.Datacenter),
-    admin: adminAddress(flags),
-    ...(adminLog === undefined ? {} : { adminLog }),
-    ...(ready === undefined ? {} : { ready }),
-    answersLifecycle: flags.bool('answer-lifecycle'),
-    prometheus: {
-      path: flags.string('prometheus-scrape-path') ?? METRICS_PATH,
-      ...(backendPort === undefined ? {} : { backendPort }),
-      ...(service === undefined ? {} : { service }),
-    },
-    omitDeprecatedTags: flags.bool('omit-deprecated-tags'),
     config: Config ?? {},
     accessLogs: AccessLogs,
-    environment: env,
+    environment: context.env,
   })
   return JSON.stringify(bootstrap, undefined, 2)
 }
 
-/** Where a program on this machine shows its metrics. @throws FLAG_VALUE */
+function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
+  return {
+    node: flags.string('node-name'),
+    ready: readyAddress(flags, proxy),
+    prometheus: prometheusSettings(flags),
+    admin: adminAddress(flags),
+    adminLog: flags.string('admin-access-log-path'),
+    answersLifecycle: flags.bool('answer-lifecycle'),
+    omitDeprecatedTags: flags.bool('omit-deprecated-tags'),
+  }
+}
+
+/** Parses the `-prometheus-*` flags, which `k8s pod-init` accepts too. @throws FLAG_VALUE */
+export function prometheusSettings(flags: Flags) {
+  return {
+    path: flags.string('prometheus-scrape-path') ?? METRICS_PATH,
+    backendPort: flags.number('prometheus-backend-port'),
+    service: serviceMetrics(flags),
+  }
+}
+
+/** Parses the URL of the application's metrics endpoint. @throws FLAG_VALUE */
 function serviceMetrics(flags: Flags) {
   const flag = 'prometheus-service-metrics-url'
   const value = flags.string(flag)
@@ -93,37 +126,43 @@ function serviceMetrics(flags: Flags) {
   return { at: { host, port: Number(url.port) || 80 }, path: `${url.pathname}${url.search}` }
 }
 
+/** Parses the `-admin-socket` flag of `k8s pod-init`. @throws FLAG_VALUE */
+export function adminSocket(flags: Flags): string | undefined {
+  const flag = 'admin-socket'
+  const value = flags.string(flag)
+  if (value === undefined || isSocketPath(value)) return value
+  throw cliError('FLAG_VALUE', { flag, value, wanted: SOCKET_PATH_RULE })
+}
+
+const isSocketPath = (path: string) => path.startsWith('/') && Buffer.byteLength(path) <= MAX_SOCKET_PATH_BYTES
+
 /** The address of the admin interface, or the path of its Unix socket. @throws FLAG_VALUE */
 function adminAddress(flags: Flags): HostPort | string {
   const flag = 'admin-bind'
   const value = flags.string(flag) ?? ''
   if (value.startsWith('unix://')) {
     const path = value.slice('unix://'.length)
-    if (path.startsWith('/') && Buffer.byteLength(path) <= MAX_SOCKET_PATH_BYTES) return path
-    throw cliError('FLAG_VALUE', {
-      flag,
-      value,
-      wanted: `unix:// and an absolute path of at most ${MAX_SOCKET_PATH_BYTES} bytes`,
-    })
+    if (isSocketPath(path)) return path
+    throw cliError('FLAG_VALUE', { flag, value, wanted: `unix:// and ${SOCKET_PATH_RULE}` })
   }
   const { host, port } = addressFlag(flags, flag, ADMIN)
-  // Envoy resolves no name for a listener.
+  // Envoy does not resolve host names in listener addresses.
   return { host: host === 'localhost' ? ADMIN.host : host, port }
 }
 
-/** The proxy as it is registered; without what is configured for it, where nobody is to be asked. */
+/** Fetches the proxy's registration. With -no-central-config, returns a stub instead of querying the agent. */
 async function proxyOf(flags: Flags, agent: AgentApi, wanted: Wanted): Promise<ProxyService> {
   if (!flags.bool('no-central-config') || !('id' in wanted)) return findProxy(agent, wanted, flags.string('node-name'))
   return { ...ProxyService.zero(), ID: wanted.id, Service: wanted.id, Datacenter: flags.string('datacenter') ?? '' }
 }
 
-/** The kind of the gateway in the catalog; undefined for a sidecar. @throws FLAG_VALUE */
+/** Returns the gateway's service kind, or undefined for a sidecar. @throws FLAG_VALUE */
 function gatewayKind(flags: Flags): string | undefined {
   if (flags.has('gateway')) return `${flags.choice('gateway', ['mesh', 'ingress', 'terminating', 'api'])}-gateway`
   return flags.bool('mesh-gateway') ? 'mesh-gateway' : undefined
 }
 
-/** @throws ARGUMENTS where no proxy is named */
+/** @throws ARGUMENTS if no flag selects a proxy */
 function wantedProxy(flags: Flags, kind: string | undefined): Wanted {
   const [id, service, sidecarFor] = ['proxy-id', 'service', 'sidecar-for'].map((name) => flags.string(name))
   if (id !== undefined) return { id }
@@ -132,11 +171,11 @@ function wantedProxy(flags: Flags, kind: string | undefined): Wanted {
     return { gateway: kind, ...(service === undefined ? {} : { service }) }
   }
   if (sidecarFor !== undefined) return { sidecarFor }
-  throw cliError('ARGUMENTS', { message: 'Run Envoy: one of -sidecar-for, -proxy-id and -gateway is needed' })
+  throw cliError('ARGUMENTS', { message: 'One of -sidecar-for, -proxy-id or -gateway is required' })
 }
 
 async function registerGateway(flags: Flags, agent: AgentApi, kind: string | undefined): Promise<void> {
-  if (kind === undefined) throw cliError('ARGUMENTS', { message: 'Run Envoy: -register needs -gateway' })
+  if (kind === undefined) throw cliError('ARGUMENTS', { message: '-register requires -gateway' })
   const { lan, wan } = advertisedAddresses(flags)
   const service = flags.string('service') ?? kind
   const exposeServers = flags.bool('expose-servers')
@@ -164,15 +203,21 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
   await agent.send('Error registering the gateway', 'PUT', '/v1/agent/service/register', { body })
 }
 
-/** Returns the proxy configuration that makes Envoy listen on the WAN address too; undefined where it cannot. */
+/**
+ * Returns the proxy configuration that makes Envoy also listen on the WAN address, or undefined if Envoy cannot bind
+ * it.
+ */
 async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: Flags) {
   const how = await envoyWanBind(lan, wan, !flags.bool('bootstrap'))
   if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
-  // A key of its own: servers that cannot set freebind ignore it, and send no listener that Envoy would reject.
+  // Use a separate key: servers without freebind support ignore it, instead of sending a listener that Envoy would
+  // reject.
   return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN]: true } : undefined
 }
 
-/** Where Envoy says that it is ready: where flags say, and of some gateways at the address of their service. */
+/**
+ * Returns the address of the readiness endpoint: from the flags or, for ingress and API gateways, the service address.
+ */
 function readyAddress(flags: Flags, { Kind, Address, Port, TaggedAddresses }: ProxyService): HostPort | undefined {
   const own = ASKED_BY_BALANCERS.has(Kind)
   const host = flags.string('envoy-ready-bind-address') ?? (own ? Address || TaggedAddresses?.['lan']?.Address : '')
@@ -180,6 +225,6 @@ function readyAddress(flags: Flags, { Kind, Address, Port, TaggedAddresses }: Pr
   if (host && port > 0) return { host, port }
   if (!flags.has('envoy-ready-bind-address') && !flags.has('envoy-ready-bind-port')) return undefined
   throw cliError('ARGUMENTS', {
-    message: 'Run Envoy: -envoy-ready-bind-address and -envoy-ready-bind-port need each other',
+    message: '-envoy-ready-bind-address and -envoy-ready-bind-port must be used together',
   })
 }

@@ -131,7 +131,7 @@ for (const [words, problem] of [
   [['-sidecar-for', 'web', '-register'], /-register needs -gateway/],
   [['-sidecar-for', 'api'], /^No sidecar proxy registered for api/],
   [['-gateway=mesh'], /^No mesh-gateway is registered with this agent/],
-  [['-sidecar-for', 'web', '-envoy-ready-bind-port', '1'], /need each other/],
+  [['-sidecar-for', 'web', '-envoy-ready-bind-port', '1'], /must be used together/],
   [['-sidecar-for', 'web', '-grpc-addr', 'a:b:c'], /"a:b:c" is not host:port/],
 ] as const) {
   test(`refuses ${words.join(' ') || 'no proxy'}`, async () => {
@@ -148,7 +148,7 @@ test('an Envoy that is not there, or too old, is named with the versions that wo
     runCommand(['connect', 'envoy', '-sidecar-for', 'web', ...words], { answers: ANSWERS, env: { PATH: folder } })
   try {
     const missing = await run()
-    assert.match(missing.stderr, /^Start Envoy: there is no program "envoy"; supported are .*1\.40\./)
+    assert.match(missing.stderr, /^Cannot start Envoy: executable "envoy" not found \(supported versions: .*1\.40\./)
     const old = join(folder, 'envoy')
     writeFileSync(old, '#!/bin/sh\necho "envoy  version: 0123abc/1.20.7/Clean/RELEASE/BoringSSL"\n')
     chmodSync(old, 0o755)

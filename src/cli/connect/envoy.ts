@@ -1,5 +1,5 @@
 /**
- * `hanse connect envoy`: starts Envoy as a sidecar or a gateway, or prints what it is started with.
+ * `hanse connect envoy`: starts Envoy as a sidecar or gateway, or prints its bootstrap configuration.
  */
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
@@ -7,98 +7,116 @@ import type { Command } from '../command.ts'
 export const command: Command = {
   name: 'connect envoy',
   usage: '[-- ENVOY FLAGS...]',
-  help: `Starts Envoy for a proxy that is registered, or with -register for a gateway that it registers first. The agent's
-server tells Envoy everything else, and goes on to. This process becomes Envoy: signals and exit status are those of Envoy.
-What is configured for its start (\`envoy_…\` keys in proxy-defaults, or in the proxy's own Config) is read once.`,
+  help: `Starts Envoy for a registered proxy. With -register, registers a gateway first. Envoy then receives its configuration from
+the server over xDS. Envoy replaces this process, so it receives signals directly and sets the exit status. Bootstrap
+settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are read only at startup.`,
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
-    'sidecar-for': { kind: 'string', value: 'id', help: 'ID of the service whose registered sidecar this is' },
-    'proxy-id': { kind: 'string', value: 'id', help: 'ID of the registered proxy; of a gateway: ID to register, too' },
+    'sidecar-for': { kind: 'string', value: 'id', help: 'Run the registered sidecar of the service with this ID' },
+    'proxy-id': {
+      kind: 'string',
+      value: 'id',
+      help: 'ID of the registered proxy; with -register, the ID to register the gateway under',
+    },
     'node-name': {
       kind: 'string',
       value: 'node',
-      help: 'Node that the proxy is registered on, where that is not the agent’s own',
+      help: 'Node that the proxy is registered on (default: the agent’s node)',
     },
     gateway: { kind: 'string', value: 'kind', help: 'Kind of gateway: mesh, ingress, terminating or api' },
-    'mesh-gateway': { kind: 'bool', help: 'The old form of -gateway=mesh' },
+    'mesh-gateway': { kind: 'bool', help: 'Deprecated alias for -gateway=mesh' },
     register: { kind: 'bool', help: 'Register the gateway with the agent first' },
-    service: { kind: 'string', value: 'name', help: 'Name of the gateway, default its kind, as in mesh-gateway' },
+    service: {
+      kind: 'string',
+      value: 'name',
+      help: 'Service name of the gateway (default: its kind, such as mesh-gateway)',
+    },
     address: {
       kind: 'string',
       value: 'host:port',
-      help: 'With -register: where its own datacenter reaches it; default 127.0.0.1:8443',
+      help: 'With -register: the gateway’s address in the local datacenter (default: 127.0.0.1:8443)',
     },
     'wan-address': {
       kind: 'string',
       value: 'host:port',
-      help: 'With -register: where other datacenters reach it; default -address',
+      help: 'With -register: the address that other datacenters connect to (default: -address)',
     },
     'bind-address': {
       kind: 'list',
       value: 'name=host:port',
-      help: 'With -register: where it listens instead, under a name; may be given several times',
+      help: 'With -register: a named address to listen on instead of -address; may be repeated',
     },
     'expose-servers': {
       kind: 'bool',
-      help: 'With -register: carry the traffic between servers of different datacenters',
+      help: 'With -register: forward server-to-server traffic between datacenters (WAN federation)',
     },
     'deregister-after-critical': {
       kind: 'string',
       value: 'duration',
-      help: 'With -register: how long it may fail until it leaves the catalog; default 6h',
+      help: 'With -register: deregister the gateway after it has been critical for this long (default: 6h)',
     },
-    bootstrap: { kind: 'bool', help: 'Print what Envoy would be started with, the token among it, and start nothing' },
+    bootstrap: {
+      kind: 'bool',
+      help: 'Print the bootstrap configuration, including the ACL token, instead of starting Envoy',
+    },
     'admin-bind': {
       kind: 'string',
       value: 'host:port',
-      help: 'Envoy’s admin interface, default localhost:19000; or a Unix socket, as unix:///path',
+      help: 'Address of Envoy’s admin interface, or unix:///path for a Unix socket (default: localhost:19000)',
     },
     'admin-access-log-path': {
       kind: 'string',
       value: 'file',
-      help: 'Where requests to it are logged; default nowhere',
+      help: 'Access log file for the admin interface (default: no log)',
     },
-    'envoy-binary': { kind: 'string', value: 'file', help: 'The program; default envoy in PATH' },
-    'ignore-envoy-compatibility': { kind: 'bool', help: 'Start any version of Envoy' },
+    'envoy-binary': { kind: 'string', value: 'file', help: 'Path of the Envoy binary (default: envoy in PATH)' },
+    'ignore-envoy-compatibility': { kind: 'bool', help: 'Skip the Envoy version check' },
     'grpc-addr': {
       kind: 'string',
       value: 'address',
-      help: 'gRPC port of the server (CONSUL_GRPC_ADDR), https:// before it for TLS; default the one that the agent names',
+      help: 'The server’s xDS address (CONSUL_GRPC_ADDR); prefix https:// for TLS (default: the port that the agent reports)',
     },
     'grpc-ca-file': {
       kind: 'string',
       value: 'file',
-      help: 'CA that signed the certificate of this port (CONSUL_GRPC_CACERT), default -ca-file',
+      help: 'CA file for verifying the gRPC port’s certificate (CONSUL_GRPC_CACERT; default: -ca-file)',
     },
-    'grpc-ca-path': { kind: 'string', value: 'directory', help: 'Directory of such CAs (CONSUL_GRPC_CAPATH)' },
-    'no-central-config': { kind: 'bool', help: 'With -proxy-id: do not ask what is configured for Envoy’s start' },
+    'grpc-ca-path': {
+      kind: 'string',
+      value: 'directory',
+      help: 'Directory of CA files for the gRPC port (CONSUL_GRPC_CAPATH)',
+    },
+    'no-central-config': {
+      kind: 'bool',
+      help: 'With -proxy-id: do not fetch the proxy’s bootstrap settings from the agent',
+    },
     'prometheus-backend-port': {
       kind: 'number',
       value: 'port',
-      help: 'Port of a program here that shows Envoy’s metrics with others, for envoy_prometheus_bind_addr',
+      help: 'Local port of a merged metrics server, which envoy_prometheus_bind_addr then forwards scrapes to',
     },
     'prometheus-service-metrics-url': {
       kind: 'string',
       value: 'url',
-      help: 'Metrics of a program on this machine that are shown with those of Envoy at envoy_prometheus_bind_addr',
+      help: 'URL of local application metrics to merge with Envoy’s metrics at envoy_prometheus_bind_addr',
     },
     'prometheus-scrape-path': {
       kind: 'string',
       value: 'path',
-      help: 'Path of the metrics at envoy_prometheus_bind_addr, default /metrics',
+      help: 'Metrics path at envoy_prometheus_bind_addr (default: /metrics)',
     },
     'envoy-ready-bind-address': {
       kind: 'string',
       value: 'address',
-      help: 'Where /ready says whether Envoy is ready; default for ingress and api gateways their own address',
+      help: 'Address of Envoy’s /ready endpoint (default for ingress and API gateways: the service address)',
     },
-    'envoy-ready-bind-port': { kind: 'number', value: 'port', help: 'Its port' },
+    'envoy-ready-bind-port': { kind: 'number', value: 'port', help: 'Port of the /ready endpoint' },
     'answer-lifecycle': {
       kind: 'bool',
-      help: 'Answer /graceful_startup and /graceful_shutdown there too: Envoy goes on until it is ended',
+      help: 'Also serve /graceful_startup and /graceful_shutdown on the /ready port; neither stops Envoy',
     },
-    'omit-deprecated-tags': { kind: 'bool', help: 'Leave out labels of metrics that Consul has replaced since 1.9' },
+    'omit-deprecated-tags': { kind: 'bool', help: 'Omit the metric labels that Consul deprecated in 1.9' },
   },
   async run(context) {
     return (await import('./envoy-run.ts')).runEnvoy(context)

@@ -66,10 +66,10 @@ const OWN = [...USER, '-proxy-inbound-port', '20000']
 for (const [words, problem] of [
   [['-proxy-inbound-port', '20000'], /-proxy-uid is required/],
   [USER, /either -proxy-id or -proxy-inbound-port/],
-  [['-proxy-uid', '1 } accept', '-proxy-inbound-port', '1'], /is not the name or number of a user/],
+  [['-proxy-uid', '1 } accept', '-proxy-inbound-port', '1'], /is not a user name or UID/],
   [[...OWN, '-exclude-outbound-port', '0'], /is not a port/],
-  [[...OWN, '-exclude-outbound-cidr', '10.0.0.0/33'], /is not a network of IPv4/],
-  [[...OWN, '-consul-dns-ip', '::1'], /is not an address of IPv4/],
+  [[...OWN, '-exclude-outbound-cidr', '10.0.0.0/33'], /is not an IPv4 or IPv6 CIDR/],
+  [[...OWN, '-consul-dns-ip', '::1'], /is not an IPv4 address/],
 ] as const) {
   test(`refuses ${words.join(' ')}`, async () => {
     const { status, stderr, rules } = await redirect(words)
@@ -85,7 +85,7 @@ test('nothing is led to a sidecar that takes nothing, and what a filter says is 
   assert.equal(direct.rules, '')
   assert.match(
     (await redirect(OWN, { script: 'echo "not permitted"; exit 1' })).stderr,
-    /^Redirect traffic: not permitted/,
+    /^Failed to redirect traffic: not permitted/,
   )
   assert.match((await redirect(OWN, { script: '' })).stderr, /neither nft nor iptables is in PATH/)
 })

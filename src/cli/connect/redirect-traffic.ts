@@ -3,9 +3,9 @@
  */
 import { isIPv4, isIPv6 } from 'node:net'
 import { parseHostPort } from '#base'
-import { withAgent } from '../agent-api.ts'
+import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
-import type { Command, Flags } from '../command.ts'
+import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { installRules } from './packet-filter.ts'
 import type { Redirection } from './redirect-rules.ts'
@@ -14,7 +14,7 @@ import { checkPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 export const OUTBOUND_PORT = 15_001
 const DNS_PORT = 53
 const MAX_PORT = 65_535
-/** What may stand for a user in a rule: nothing that a packet filter would read as more than one word. */
+/** A user name or UID. The pattern is strict because the value is interpolated into packet filter rules. */
 const USER = /^(\d{1,10}|[A-Za-z_][\w.-]{0,31})$/
 
 const port = (flag: string, text: string): number => {
@@ -24,7 +24,7 @@ const port = (flag: string, text: string): number => {
 }
 const user = (flag: string, text: string): string => {
   if (USER.test(text)) return text
-  throw cliError('FLAG_VALUE', { flag, value: text, wanted: 'the name or number of a user' })
+  throw cliError('FLAG_VALUE', { flag, value: text, wanted: 'a user name or UID' })
 }
 const network = (flag: string, text: string): string => {
   const [, address = '', length = '0'] = /^([\da-f.:]+)(?:\/(\d{1,3}))?$/i.exec(text) ?? []
@@ -32,21 +32,21 @@ const network = (flag: string, text: string): string => {
   throw cliError('FLAG_VALUE', {
     flag,
     value: text,
-    wanted: 'a network of IPv4 or IPv6, such as 10.0.0.0/8 or fd00::/8',
+    wanted: 'an IPv4 or IPv6 CIDR, such as 10.0.0.0/8 or fd00::/8',
   })
 }
 
-/** What a proxy that is registered says of itself. */
+/** Ports taken from a proxy's registration. */
 interface Known {
   readonly inboundPort?: number
   readonly outboundPort?: number
-  /** Ports that others ask without the mesh. */
+  /** Inbound ports that bypass the proxy: metrics, health checks and exposed paths. */
   readonly open: readonly number[]
 }
 
 /**
- * @param checks - ports at which the agent asks the application's checks
- * @throws PROXY_NOT_TRANSPARENT where nothing would take what is led there
+ * @param checks - listener ports of the application's exposed health checks
+ * @throws PROXY_NOT_TRANSPARENT if the proxy has no outbound listener to accept redirected traffic
  */
 function knownOf({ ID, Port, Proxy: proxy }: ProxyService, checks: readonly number[]): Known {
   if (proxy.Mode !== 'transparent') throw cliError('PROXY_NOT_TRANSPARENT', { id: ID })
@@ -72,7 +72,7 @@ function redirectionOf(flags: Flags, known: Known): Redirection {
   if (!inboundPort) throw cliError('ARGUMENTS', { message: 'either -proxy-id or -proxy-inbound-port is required' })
   const address = flags.string('consul-dns-ip')
   if (address !== undefined && !isIPv4(address)) {
-    throw cliError('FLAG_VALUE', { flag: 'consul-dns-ip', value: address, wanted: 'an address of IPv4' })
+    throw cliError('FLAG_VALUE', { flag: 'consul-dns-ip', value: address, wanted: 'an IPv4 address' })
   }
   const dnsPort = each('consul-dns-port', port).at(-1)
   const dns = { address: address ?? '127.0.0.1', port: dnsPort ?? DNS_PORT }
@@ -87,6 +87,30 @@ function redirectionOf(flags: Flags, known: Known): Redirection {
   }
 }
 
+/**
+ * Redirects traffic to a registered sidecar, using the ports in its registration.
+ *
+ * @param context - supplies `-proxy-uid`, `-ipv6` and the `-exclude-*` flags, which `k8s pod-init` accepts too
+ * @param node - the sidecar's catalog node, if it is not the agent's node
+ * @throws PROXY_NOT_TRANSPARENT, REDIRECT_FAILED, REQUEST_FAILED, ARGUMENTS, FLAG_VALUE
+ */
+export async function redirectToProxy(
+  context: CommandContext,
+  agent: AgentApi,
+  id: string,
+  node: string | undefined,
+): Promise<void> {
+  const proxy = await findProxy(agent, { id }, node)
+  await redirect(context, knownOf(proxy, await checkPorts(agent, proxy, node)))
+}
+
+async function redirect(context: CommandContext, known: Known): Promise<void> {
+  const { flags, print, warn } = context
+  const ipv6 = await installRules(context, redirectionOf(flags, known), { ipv6: flags.bool('ipv6') })
+  if (ipv6 === 'block') warn('The kernel cannot redirect IPv6: TCP over IPv6 is blocked instead')
+  print('Successfully applied traffic redirection rules')
+}
+
 export const command: Command = {
   name: 'connect redirect-traffic',
   help: `Redirects the host's TCP traffic to its sidecar, whose \`proxy.mode\` is "transparent": outbound connections to its
@@ -97,46 +121,65 @@ redirected, and IPv6 only with -ipv6. Needs root, and nftables or iptables. A se
     'proxy-id': {
       kind: 'string',
       value: 'id',
-      help: 'ID of the registered sidecar, whose ports are taken from its registration; those open to all are left alone',
+      help: 'ID of the registered sidecar; supplies the proxy ports and excludes its metrics, check and exposed-path ports',
     },
     'node-name': {
       kind: 'string',
       value: 'node',
-      help: 'Node that it is registered on, where that is not the agent’s own',
+      help: 'Node that the sidecar is registered on (default: the agent’s node)',
     },
-    'proxy-uid': { kind: 'string', value: 'user', help: 'User that the sidecar runs as, of nobody else (required)' },
-    'proxy-inbound-port': { kind: 'string', value: 'port', help: 'Required without -proxy-id' },
-    'proxy-outbound-port': { kind: 'string', value: 'port', help: `Default ${OUTBOUND_PORT}` },
-    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'Port that others call directly' },
+    'proxy-uid': {
+      kind: 'string',
+      value: 'user',
+      help: 'User that the sidecar runs as; no other process should use it (required)',
+    },
+    'proxy-inbound-port': {
+      kind: 'string',
+      value: 'port',
+      help: 'Inbound port of the sidecar (required without -proxy-id)',
+    },
+    'proxy-outbound-port': {
+      kind: 'string',
+      value: 'port',
+      help: `Outbound port of the sidecar (default: ${OUTBOUND_PORT})`,
+    },
+    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'Inbound port to exclude from redirection' },
     'exclude-outbound-port': {
       kind: 'list',
       value: 'port',
-      help: 'Port that is called directly, whatever the address',
+      help: 'Outbound destination port to exclude from redirection',
     },
-    'exclude-outbound-cidr': { kind: 'list', value: 'network', help: 'Network or address that is called directly' },
-    'exclude-uid': { kind: 'list', value: 'user', help: 'Another user whose connections are left alone' },
-    'consul-dns-ip': { kind: 'string', value: 'address', help: 'Where questions for names are led; default nowhere' },
-    'consul-dns-port': { kind: 'string', value: 'port', help: `Its port, default ${DNS_PORT}` },
+    'exclude-outbound-cidr': {
+      kind: 'list',
+      value: 'network',
+      help: 'Outbound destination CIDR or IP address to exclude from redirection',
+    },
+    'exclude-uid': { kind: 'list', value: 'user', help: 'Additional user whose traffic is not redirected' },
+    'consul-dns-ip': {
+      kind: 'string',
+      value: 'address',
+      help: 'Redirect DNS queries to this address (default: no redirection)',
+    },
+    'consul-dns-port': {
+      kind: 'string',
+      value: 'port',
+      help: `Redirect DNS queries to this port (default: ${DNS_PORT})`,
+    },
     ipv6: {
       kind: 'bool',
-      help: 'Redirect IPv6 too, or block it if the kernel cannot. The sidecar accepts it with dual_stack in proxy.config',
+      help: 'Also redirect IPv6, or block it if the kernel cannot redirect it. Requires dual_stack in the sidecar’s proxy.config',
     },
-    netns: { kind: 'string', value: 'path', help: 'Network namespace to do this in, such as /run/netns/web' },
+    netns: { kind: 'string', value: 'path', help: 'Network namespace to install the rules in, such as /run/netns/web' },
   },
   async run(context) {
-    const { flags, print, warn } = context
-    const id = flags.string('proxy-id')
-    const apply = async (known: Known) => {
-      const ipv6 = await installRules(context, redirectionOf(flags, known), { ipv6: flags.bool('ipv6') })
-      if (ipv6 === 'block') warn('The kernel cannot redirect IPv6: TCP over IPv6 is blocked instead')
-      print('Successfully applied traffic redirection rules')
+    const id = context.flags.string('proxy-id')
+    if (id === undefined) {
+      await redirect(context, { open: [] })
       return 0
     }
-    if (id === undefined) return apply({ open: [] })
     return withAgent(context, async (agent) => {
-      const node = flags.string('node-name')
-      const proxy = await findProxy(agent, { id }, node)
-      return apply(knownOf(proxy, await checkPorts(agent, proxy, node)))
+      await redirectToProxy(context, agent, id, context.flags.string('node-name'))
+      return 0
     })
   },
 }

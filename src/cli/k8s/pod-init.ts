@@ -1,7 +1,9 @@
 /**
- * `hanse k8s pod-init`: prepares an injected pod for its sidecars. The webhook starts it before the pod's programs.
+ * `hanse k8s pod-init`: the init container of an injected pod. Writes the Envoy bootstrap files and sets up traffic
+ * redirection.
  *
- * Kubernetes starts it again in the same folder: with the same network where it was killed, and with a new one after the node has restarted.
+ * Kubernetes may rerun it with the same volume: in the same network namespace if the container was killed, or in a new
+ * namespace after a node restart.
  */
 import { existsSync, readdirSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
@@ -9,19 +11,23 @@ import { join } from 'node:path'
 import { Backoff, formatHostPort, HanseError, type HostPort, messageOf, systemClock, systemRandom } from '#base'
 import { HttpClient, type HttpClientOptions, listOf, type Question, segment, valuesOf } from '#client'
 import { int, map, string, struct } from '#codec'
-import { type Command, type CommandContext, parseFlags } from '../command.ts'
-import { command as envoy } from '../connect/envoy.ts'
-import { command as redirect } from '../connect/redirect-traffic.ts'
+import { AgentApi } from '../agent-api.ts'
+import type { Command, CommandContext } from '../command.ts'
+import { redirectToProxy } from '../connect/redirect-traffic.ts'
+import { findProxy } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
 import { PodLogins } from './pod-logins.ts'
 import { isLedToProxy } from './pod-redirection.ts'
 
-/** Servers that start, or are replaced, are waited for: the pod has nothing else to do. */
+/**
+ * Backoff for retries. The pod cannot start without the servers, so it waits for as long as they are starting or being
+ * replaced.
+ */
 const RETRY = { minMs: 100, maxMs: 2_000 }
-/** Envoy's group reads what is written here, and nobody else. */
+/** The files contain ACL tokens, so only the owner and Envoy's group may read them. */
 const FILE_MODE = 0o440
-/** Where Envoys say that they are ready, and their admin interfaces: the first port of each. */
+/** Readiness and admin ports of the pod's first Envoy. Each further Envoy uses the next port. */
 const READY_PORT = 20_600
 const ADMIN_PORT = 19_000
 
@@ -46,103 +52,91 @@ const servicesOf = (node: string): Question<{ readonly Services: readonly Regist
 
 export const command: Command = {
   name: 'k8s pod-init',
-  help: `Logs in as the pod's ServiceAccount, waits until the controller has registered the pod, writes what each of its Envoys is
-started with, and leads the pod's connections to them. The admission webhook starts it in injected pods.`,
+  help: `Logs in with the pod's ServiceAccount, waits until the controller has registered the pod, writes a bootstrap file for each
+Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds it to injected pods as an init container.`,
   flags: {
-    pod: { kind: 'string', value: 'namespace/name', help: 'The pod (required)' },
-    'pod-uid': { kind: 'string', value: 'uid', help: 'Its UID, by which its token is known when it is gone' },
-    node: { kind: 'string', value: 'name', help: 'The node of Kubernetes that it runs on (required)' },
-    gateway: { kind: 'bool', help: 'The pod is a gateway, registered under its own name' },
-    services: { kind: 'number', value: 'count', help: 'How many services the pod has, default 1' },
-    folder: { kind: 'string', value: 'folder', help: 'Where it writes what Envoy is started with (required)' },
-    'http-addr': { kind: 'string', value: 'address', help: 'The HTTP API of the servers (required)' },
+    pod: { kind: 'string', value: 'namespace/name', help: 'Namespace and name of the pod (required)' },
+    'pod-uid': {
+      kind: 'string',
+      value: 'uid',
+      help: 'UID of the pod, used to find its ACL token after the pod is deleted',
+    },
+    node: { kind: 'string', value: 'name', help: 'Kubernetes node that the pod runs on (required)' },
+    gateway: { kind: 'bool', help: 'The pod is a gateway, registered under the pod’s name' },
+    services: { kind: 'number', value: 'count', help: 'Number of services in the pod (default: 1)' },
+    folder: { kind: 'string', value: 'folder', help: 'Directory for the Envoy bootstrap files (required)' },
+    'http-addr': { kind: 'string', value: 'address', help: 'Address of the servers’ HTTP API (required)' },
     'grpc-addr': {
       kind: 'string',
       value: 'address',
-      help: 'Where the servers tell Envoy its configuration (required)',
+      help: 'Address of the servers’ xDS (gRPC) port (required)',
     },
-    method: { kind: 'string', value: 'name', help: 'Auth method to log in with; without it nobody logs in' },
-    'bearer-token-file': { kind: 'string', value: 'file', help: 'What to log in with' },
+    method: { kind: 'string', value: 'name', help: 'Auth method to log in with (default: no login)' },
+    'bearer-token-file': { kind: 'string', value: 'file', help: 'File with the ServiceAccount token to log in with' },
     'service-token-file': {
       kind: 'list',
       value: 'service=file',
-      help: 'What to log in with for one of several services, as soon as the file is there',
+      help: 'ServiceAccount token file for one service of a multi-port pod, used once the file exists',
     },
-    'proxy-uid': { kind: 'string', value: 'user', help: 'User of Envoy: all other connections are led to it' },
-    ipv6: { kind: 'bool', help: 'As of connect redirect-traffic' },
+    'proxy-uid': {
+      kind: 'string',
+      value: 'user',
+      help: 'User that Envoy runs as; traffic from all other users is redirected to Envoy',
+    },
+    ipv6: { kind: 'bool', help: 'Same as in connect redirect-traffic' },
     'admin-socket': {
       kind: 'string',
       value: 'path',
       help: 'Unix socket for the admin interface of a gateway’s Envoy, instead of a port',
     },
-    'answer-lifecycle': { kind: 'bool', help: 'As of connect envoy' },
-    'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'As of connect envoy' },
-    'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'As of connect envoy' },
+    'answer-lifecycle': { kind: 'bool', help: 'Same as in connect envoy' },
+    'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'Same as in connect envoy' },
+    'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'Same as in connect envoy' },
     redirector: {
       kind: 'string',
       value: 'address',
-      help: 'What leads the connections there, where this pod has no right to: the redirector of its node',
+      help: 'Address of the node’s redirector, which sets up redirection for pods that lack the privileges',
     },
-    'redirector-port': { kind: 'number', value: 'port', help: 'Its port' },
-    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'As of connect redirect-traffic' },
-    'exclude-outbound-port': { kind: 'list', value: 'port', help: 'As of connect redirect-traffic' },
-    'exclude-outbound-cidr': { kind: 'list', value: 'network', help: 'As of connect redirect-traffic' },
-    'exclude-uid': { kind: 'list', value: 'user', help: 'As of connect redirect-traffic' },
+    'redirector-port': { kind: 'number', value: 'port', help: 'Port of the redirector' },
+    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'Same as in connect redirect-traffic' },
+    'exclude-outbound-port': { kind: 'list', value: 'port', help: 'Same as in connect redirect-traffic' },
+    'exclude-outbound-cidr': { kind: 'list', value: 'network', help: 'Same as in connect redirect-traffic' },
+    'exclude-uid': { kind: 'list', value: 'user', help: 'Same as in connect redirect-traffic' },
   },
   async run(context) {
     const { flags, env, signal } = context
-    const required = (name: string): string => {
-      const value = flags.string(name)
-      if (value === undefined) throw cliError('ARGUMENTS', { message: `Missing required '-${name}' flag` })
-      return value
-    }
     const caPem = env['HANSE_CA_PEM']
-    const address = required('http-addr')
-    const options: HttpClientOptions = { address, signal, ...(caPem ? { tls: { caPem } } : {}) }
-    const node = `${required('node')}-virtual`
-    const folder = required('folder')
-    const logins = loginsOf(context, options, required('pod'))
+    const address = required(context, 'http-addr')
+    const http: HttpClientOptions = { address, signal, ...(caPem ? { tls: { caPem } } : {}) }
+    const node = `${required(context, 'node')}-virtual`
+    const folder = required(context, 'folder')
+    const pod = required(context, 'pod')
+    const logins = loginsOf(context, http, pod)
+    required(context, 'grpc-addr')
     if (await isPrepared(context, folder, address)) {
-      context.print('The pod is prepared already')
+      context.print('The pod is already initialized')
       return 0
     }
     const token = await persistently(context, () => logins.own())
-    const client = new HttpClient({ ...options, ...(token === '' ? {} : { token }) })
+    const client = new HttpClient(withToken(http, token))
     try {
-      const proxies = await persistently(context, () => registered(client, node, required('pod'), context))
-      const caFile = join(folder, 'ca.pem')
-      if (caPem) write(caFile, caPem)
-      const common = ['-http-addr', address, '-node-name', node, ...(caPem ? ['-ca-file', caFile] : [])]
-      const isGateway = flags.bool('gateway')
-      for (const [index, { ID, Address, Proxy: proxy }] of proxies.entries()) {
-        const service = proxy.DestinationServiceName
-        const itsToken = isGateway ? token : await persistently(context, () => logins.of(service))
-        const own = { ...context, env: { ...env, CONSUL_HTTP_TOKEN: itsToken } }
+      const proxies = await persistently(context, () => registered(client, node, pod, context))
+      for (const [index, proxy] of proxies.entries()) {
+        const service = proxy.Proxy.DestinationServiceName
+        const proxyToken = flags.bool('gateway') ? token : await persistently(context, () => logins.of(service))
+        // Retry, because a failed init container would fail a Job permanently.
+        const bootstrap = await persistently(context, () =>
+          fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index }),
+        )
         const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${service}`
-        // The kubelet probes the pod's primary IP, which is the registered one.
-        const all = isIPv6(Address) ? '::' : '0.0.0.0'
-        const ready = ['-envoy-ready-bind-address', all, '-envoy-ready-bind-port', String(READY_PORT + index)]
-        const socket = isGateway ? flags.string('admin-socket') : undefined
-        const adminBind = socket === undefined ? `127.0.0.1:${ADMIN_PORT + index}` : `unix://${socket}`
-        const admin = ['-admin-bind', adminBind, '-grpc-addr', required('grpc-addr')]
-        const metrics = METRICS.flatMap((flag) => (flags.has(flag) ? [`-${flag}`, required(flag)] : []))
-        const lifecycle = flags.bool('answer-lifecycle') ? ['-answer-lifecycle'] : []
-        const words = ['-bootstrap', '-proxy-id', ID, ...common, ...ready, ...lifecycle, ...admin, ...metrics]
-        // A Job would fail for good if this did.
-        const text = await persistently(context, () => printed(own, envoy, words))
-        write(join(folder, `${name}.json`), text)
+        write(join(folder, `${name}.json`), bootstrap)
       }
       const redirector = flags.string('redirector')
       if (redirector !== undefined) {
         const at = formatHostPort(redirector, flags.number('redirector-port') ?? 0)
-        await persistently(context, () => askRedirector(at, required('pod'), signal))
+        await persistently(context, () => askRedirector(at, pod, signal))
       } else if (flags.has('proxy-uid')) {
-        const excluded = ['proxy-uid', ...EXCLUSIONS].flatMap((name) =>
-          flags.list(name).flatMap((value) => [`-${name}`, value]),
-        )
-        const own = { ...context, env: { ...env, CONSUL_HTTP_TOKEN: token } }
-        const words = ['-proxy-id', proxies[0]?.ID ?? '', `-ipv6=${flags.bool('ipv6')}`, ...common, ...excluded]
-        context.print(await printed(own, redirect, words))
+        await redirectToProxy(context, new AgentApi(client, signal), proxies[0]?.ID ?? '', node)
       }
     } finally {
       client.close()
@@ -151,17 +145,55 @@ started with, and leads the pod's connections to them. The admission webhook sta
   },
 }
 
-const METRICS = ['prometheus-scrape-path', 'prometheus-service-metrics-url']
-const EXCLUSIONS = ['exclude-inbound-port', 'exclude-outbound-port', 'exclude-outbound-cidr', 'exclude-uid']
+/** Returns the value of a required flag. @throws ARGUMENTS */
+function required({ flags }: CommandContext, name: string): string {
+  const value = flags.string(name)
+  if (value === undefined) throw cliError('ARGUMENTS', { message: `Missing required '-${name}' flag` })
+  return value
+}
 
-/** Puts a new file in the place of that of an earlier run, which not even its owner may write to. */
+/** The token is empty when ACLs are disabled. */
+const withToken = (http: HttpClientOptions, token: string): HttpClientOptions =>
+  token === '' ? http : { ...http, token }
+
+/** Returns the Envoy bootstrap JSON for one proxy. `index` is its position in the pod, and offsets its ports. */
+async function fetchBootstrap(
+  context: CommandContext,
+  http: HttpClientOptions,
+  { proxy, node, index }: { readonly proxy: Registered; readonly node: string; readonly index: number },
+): Promise<string> {
+  const { flags, signal } = context
+  // Imported on demand, so that `hanse -help` does not load the xDS code.
+  const { adminSocket, envoyBootstrap, prometheusSettings } = await import('../connect/envoy-run.ts')
+  const socket = flags.bool('gateway') ? adminSocket(flags) : undefined
+  const client = new HttpClient(http)
+  try {
+    const agent = new AgentApi(client, signal)
+    return await envoyBootstrap(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
+      node,
+      admin: socket ?? { host: '127.0.0.1', port: ADMIN_PORT + index },
+      // The kubelet probes the pod's primary IP, which is the registered one.
+      ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: READY_PORT + index },
+      answersLifecycle: flags.bool('answer-lifecycle'),
+      prometheus: prometheusSettings(flags),
+      omitDeprecatedTags: false,
+    })
+  } finally {
+    client.close()
+  }
+}
+
+/**
+ * Replaces the file instead of overwriting it, because the file from an earlier run is read-only even for its owner.
+ */
 function write(path: string, text: string): void {
   writeFileSet([{ path, text, mode: FILE_MODE }], { replace: true })
 }
 
 /**
- * Whether an earlier run has done its last step in this network. Its rules lead the calls of this run to an Envoy that does not start
- * before this run has ended, so nothing could be done again.
+ * Checks whether an earlier run already installed the redirection rules, its last step, in this network namespace. This
+ * run could not repeat any step then: its requests would be redirected to Envoy, which starts only after this container
+ * exits.
  */
 async function isPrepared(context: CommandContext, folder: string, address: string): Promise<boolean> {
   const { flags, signal } = context
@@ -174,13 +206,13 @@ async function isPrepared(context: CommandContext, folder: string, address: stri
     const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
     called.push({ host: url.hostname.replace(/^\[|\]$/g, ''), port })
   }
-  // The pod may have excluded either of them from the rules.
+  // Probe both addresses, because the pod may exclude either from redirection.
   if (redirector !== undefined) called.push({ host: redirector, port: flags.number('redirector-port') ?? 0 })
   for (const each of called) if (await persistently(context, () => isLedToProxy(each, signal))) return true
   return false
 }
 
-/** Has the connections of this pod led to its proxy from outside of it. @throws what is in the way */
+/** Asks the node's redirector to install this pod's redirection rules. @throws if the request fails */
 async function askRedirector(address: string, pod: string, signal: AbortSignal): Promise<void> {
   const client = new HttpClient({ address, signal })
   try {
@@ -190,7 +222,10 @@ async function askRedirector(address: string, pod: string, signal: AbortSignal):
   }
 }
 
-/** Does something again until it works, and says why it does not yet. @throws the signal's reason */
+/**
+ * Retries `work` with backoff until it succeeds, and logs the error whenever it changes. @throws the signal's abort
+ * reason
+ */
 async function persistently<T>({ signal, warn }: CommandContext, work: () => Promise<T>): Promise<T> {
   const backoff = new Backoff(RETRY, { clock: systemClock, random: systemRandom })
   for (let last = ''; ; ) {
@@ -224,7 +259,10 @@ function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: str
   })
 }
 
-/** The sidecars of the pod in the order of its services, once the controller has registered all of them. */
+/**
+ * Waits until the controller has registered all of the pod's proxies, and returns them in the order of the pod's
+ * services.
+ */
 async function registered(
   client: HttpClient,
   node: string,
@@ -233,7 +271,7 @@ async function registered(
 ): Promise<readonly Registered[]> {
   const [namespace = '', name = ''] = pod.split('/')
   const uid = flags.string('pod-uid')
-  // What stands there of a former pod of this name says nothing of this one.
+  // Match the UID too, to ignore stale registrations of an earlier pod with the same name.
   const own = [
     'Kind == "connect-proxy"',
     `Meta["pod-name"] == "${name}"`,
@@ -243,16 +281,9 @@ async function registered(
   const filter = flags.bool('gateway') ? `ID == "${name}"` : own.join(' and ')
   const answers = valuesOf(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
   for await (const { Services } of answers) {
-    // Their ports follow each other as the pod's services do, and as its containers expect those that Envoys open.
+    // Proxy ports are assigned in service order, and the sidecar containers expect their readiness and admin ports in
+    // the same order.
     if (Services.length >= (flags.number('services') ?? 1)) return Services.toSorted((a, b) => a.Port - b.Port)
   }
   throw cliError('PROXY_UNKNOWN', { id: name, node })
-}
-
-/** What a command prints. @throws what it throws */
-async function printed(context: CommandContext, command: Command, words: readonly string[]): Promise<string> {
-  const lines: string[] = []
-  const parsed = parseFlags(words, command.flags, command)
-  await command.run({ ...context, ...parsed, print: (line) => void lines.push(line) })
-  return lines.join('\n')
 }

@@ -1,8 +1,8 @@
 /**
- * The tokens that the Envoys of a pod are started with.
+ * Obtains the ACL tokens for a pod's Envoy proxies by logging in with ServiceAccount tokens.
  *
- * A login gives the rights over one service, the one that a ServiceAccount has the name of. Kubernetes gives a pod the token of its own
- * account; those of its further services are in Secrets, which their owner makes.
+ * A login grants permissions for one service: the service with the same name as the ServiceAccount. Kubernetes mounts
+ * the token of the pod's own ServiceAccount. Tokens for additional services come from Secrets that the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { HttpClient, type HttpClientOptions, LOGIN, listOf, type Question } from '#client'
@@ -14,35 +14,38 @@ const AUTHORIZE: Question<readonly { readonly Allow: boolean }[]> = {
   kind: listOf(struct('Verdict', { Allow: bool })),
 }
 
-/** What a pod logs in with. */
+/** The auth method and credentials for a pod's logins. */
 export interface PodLoginOptions {
-  /** Empty without access control: then nobody logs in. */
+  /** The auth method. Empty if ACLs are disabled, in which case no login happens. */
   readonly method: string
-  /** What the servers keep of the pod with its tokens. */
+  /** Pod metadata that the servers store with each ACL token. */
   readonly meta: Readonly<Record<string, string>>
-  /** With the token of the pod's ServiceAccount. */
+  /** Path of the token of the pod's own ServiceAccount. */
   readonly file: string
-  /** Those with the tokens of other ServiceAccounts, by service. Kubernetes writes them as soon as there is a Secret. */
+  /** Paths of other ServiceAccount tokens, by service name. Kubernetes creates each file once its Secret exists. */
   readonly fileByService: ReadonlyMap<string, string>
   readonly client: HttpClientOptions
 }
 
-/** Logs in once with each token of Kubernetes, however often it is asked. */
+/** Logs in at most once per ServiceAccount token and caches the resulting ACL tokens. */
 export class PodLogins {
   readonly #options: PodLoginOptions
-  /** By what they were got with. */
+  /** ACL token secrets by ServiceAccount token. */
   readonly #tokens = new Map<string, string>()
 
   constructor(options: PodLoginOptions) {
     this.#options = options
   }
 
-  /** The token of the pod's own ServiceAccount; empty without access control. @throws what the servers refuse with */
+  /** Returns the ACL token for the pod's own ServiceAccount, or '' if ACLs are disabled. @throws if the login fails */
   own(): Promise<string> {
     return this.#login(this.#options.file)
   }
 
-  /** One that may speak for a service; empty without access control. @throws SERVICE_NOT_OF_POD where there is none, or not yet */
+  /**
+   * Returns an ACL token with `service:write` on the service, or '' if ACLs are disabled. @throws SERVICE_NOT_OF_POD if
+   * the pod has no such token yet
+   */
   async of(service: string): Promise<string> {
     const { method, file, fileByService } = this.#options
     if (method === '') return ''

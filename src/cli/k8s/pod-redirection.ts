@@ -1,5 +1,6 @@
 /**
- * Whether the connections of a pod are led to its proxy already, found out without any right over its packet filter.
+ * Detects whether a pod's traffic is already redirected to its proxy, without the privileges needed to read the packet
+ * filter.
  */
 import { ADDRCONFIG } from 'node:dns'
 import { lookup } from 'node:dns/promises'
@@ -9,16 +10,19 @@ import { type HostPort, sleep, systemClock } from '#base'
 import { OUTBOUND_PORT } from '../connect/redirect-traffic.ts'
 
 const CONNECT_MS = 5_000
-/** A connection within the pod waits to be accepted by the time that its caller has it. */
+/**
+ * Time allowed for the accept event. A redirected connection is already in the listen backlog when connect() completes.
+ */
 const ACCEPT_MS = 100
 
 /**
- * Stands in for the proxy, calls an address, and sees whether the call arrives there.
+ * Listens on the proxy's outbound port, connects to `called`, and checks whether the connection arrives at that
+ * listener.
  *
- * @throws where nobody answers, which says neither
+ * @throws if the connection fails, which leaves the result unknown
  */
 export async function isLedToProxy(called: HostPort, signal: AbortSignal): Promise<boolean> {
-  // IPv4 is always redirected, IPv6 only if the pod asks for it.
+  // IPv4 is always redirected. IPv6 is redirected only if the pod opts in.
   const addresses = await lookup(called.host, { all: true, order: 'ipv4first', hints: ADDRCONFIG })
   const { address: host = called.host, family } = addresses[0] ?? {}
   const outbound = { host: family === 6 ? '::1' : '127.0.0.1', port: OUTBOUND_PORT }
@@ -27,7 +31,7 @@ export async function isLedToProxy(called: HostPort, signal: AbortSignal): Promi
   try {
     await once(standIn.listen(outbound), 'listening')
   } catch {
-    // The proxy itself is there, and passes calls on.
+    // The port is in use, so the proxy is running and forwards connections.
     return false
   }
   const call = connect({ host, port: called.port }).on('error', () => call.destroy())
@@ -35,7 +39,8 @@ export async function isLedToProxy(called: HostPort, signal: AbortSignal): Promi
     await once(call, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(CONNECT_MS)]) })
     const { localPort } = call
     await sleep(systemClock, ACCEPT_MS, signal)
-    // The call of another program must not pass for it: the pod would begin without rules.
+    // Compare source ports. Mistaking another process's connection for the probe would start the pod without
+    // redirection rules.
     return arrived.some(({ remotePort }) => remotePort === localPort)
   } finally {
     for (const socket of [call, ...arrived]) socket.destroy()
