@@ -1,12 +1,12 @@
 /**
- * `primary_gateways` as addresses. The configuration has checked them already.
+ * Parses the `primary_gateways` addresses, which configuration loading has already validated.
  */
 import { type HostPort, parseHostPort } from '#base'
 
-/** Port of a mesh gateway that is given without one. */
+/** Used if a mesh gateway address has no port. */
 const DEFAULT_GATEWAY_PORT = 8443
 
-/** Returns the address of a mesh gateway, with the default port where none is given. */
+/** Parses a mesh gateway address, applying the default port. */
 export function parseGateway(text: string): HostPort {
   return parseHostPort(text, DEFAULT_GATEWAY_PORT) ?? { host: text, port: DEFAULT_GATEWAY_PORT }
 }

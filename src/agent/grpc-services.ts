@@ -1,4 +1,6 @@
-/** What proxies ask at the gRPC ports. */
+/**
+ * Wires up the gRPC services that proxies use: xDS and the dataplane services.
+ */
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import { DELTA_PATH, loadAnswers } from '#xds'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
@@ -9,9 +11,10 @@ import type { Started } from './started.ts'
 import type { UserServers } from './user-servers.ts'
 
 /**
- * Prepares the services. Who brings no token is nobody: a token of this agent would hand out the keys of services.
+ * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, which would expose the
+ * services' private keys.
  *
- * @returns what begins to answer
+ * @returns a function that starts serving
  */
 export function startGrpcServices(
   options: CoreOptions,
@@ -31,14 +34,14 @@ export function startGrpcServices(
     ])
   }
   const loaded = loadedOnce(load)
-  // Not a generator with `yield*`, which would keep the last answer of each Envoy until there is another.
+  // Not a generator with `yield*`, which would retain each Envoy's last response until the next one.
   const serve = async (call: GrpcCall) => {
     const methods = await loaded()
     const method = methods.get(call.path)
     if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknown(call.path, methods))
     return method(call)
   }
-  // Proxies go elsewhere while all parts still answer.
+  // Close the ports first at shutdown, so that proxies move to other servers while all components still work.
   started.add(grpc.ports, (ports) => ports.close())
   const certificate = new ServerCertificate(options, { leafs, clock, log: logSink.logger('agent.grpc') })
   started.add(certificate, (running) => running.stop())
@@ -46,7 +49,7 @@ export function startGrpcServices(
   return () => grpc.ports.open({ serve, streamed: new Set([DELTA_PATH]), tls: () => certificate.shown() })
 }
 
-/** Loads for all who ask, and anew after a failure: the process may have had too many files open just then. */
+/** Memoizes a lazy load, but retries after a failure: the process may have been out of file descriptors. */
 function loadedOnce<T>(load: () => Promise<T>): () => Promise<T> {
   let loading: Promise<T> | undefined
   return () => {
@@ -58,7 +61,7 @@ function loadedOnce<T>(load: () => Promise<T>): () => Promise<T> {
   }
 }
 
-/** As all servers of gRPC say it: clients find out by the text what there is. */
+/** Uses the standard gRPC server wording, because clients detect features by this text. */
 function unknown(path: string, methods: ReadonlyMap<string, unknown>): string {
   const [, service = '', method = ''] = path.split('/')
   const isKnown = [...methods.keys()].some((each) => each.startsWith(`/${service}/`))

@@ -10,7 +10,7 @@ export const TESTED_NODE_VERSIONS: readonly string[] = ['24.24.0']
 export function usesFastPath(isEnabled: boolean, log: Logger, node = process.versions.node): boolean {
   if (!isEnabled) return false
   if (TESTED_NODE_VERSIONS.includes(node)) return true
-  log.info('the HTTP fast path is off: it is not tested with this version of Node', {
+  log.info('the HTTP fast path is disabled because it is untested on this Node version', {
     node,
     tested: TESTED_NODE_VERSIONS.join(','),
   })

@@ -1,5 +1,6 @@
 /**
- * agent/: configuration, this agent's services and checks, and the one place where a server is put together.
+ * agent/: loads the configuration, manages this agent's services and checks, and assembles a server from its
+ * components.
  */
 export type { Agent } from './agent.ts'
 export { AgentTokens } from './agent-tokens.ts'

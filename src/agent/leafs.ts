@@ -1,8 +1,9 @@
 /**
- * The leaf certificates of this agent's services: asked for by HTTP, renewed in time, handed to all who wait for one.
+ * The cache of leaf certificates for this agent's services. It issues them on request, renews them before expiry, and
+ * serves blocking queries.
  *
- * When to renew is decided by the leaf manager of ca/; here keys are made, requests signed, and callers kept waiting for a
- * higher index. Keys stay in memory and leave only in the answers to those who may have them.
+ * The leaf manager in ca/ decides when to renew. This file generates keys, gets CSRs signed and holds blocking queries.
+ * Private keys stay in memory and are sent only to authorized clients.
  */
 import { generateKeyPair, type KeyObject } from 'node:crypto'
 import { type Clock, codeOf, FairPlaces, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
@@ -24,17 +25,17 @@ import { CASignRequest, createCertificateRequest, type IssuedCert, type RequestO
 import { connectCa, type Endpoints } from '#endpoints'
 import type { State } from '#state'
 
-/** A leaf that nobody asked for in this time is not renewed any more. */
+/** A leaf that has not been requested for this long is evicted and no longer renewed. */
 const FORGET_AFTER_MS = 24 * 3_600_000
 const MAX_TICK_MS = 60_000
 const MIN_TICK_MS = 100
-/** How long a new leaf is waited for while the authority is not there: as calls wait for a leader. */
+/** How long a request for a new leaf waits while the CA is unavailable. RPCs wait equally long for a leader. */
 const HOLD_MS = 7_000
 
-/** A leaf that was asked for within this time is in use, and not taken away: whoever needs one asks again sooner. */
+/** A leaf requested within this time counts as in use and is not evicted. Active clients poll more often than this. */
 const IN_USE_MS = 15 * 60_000
 
-/** A leaf certificate, with the index by which its successor can be waited for. */
+/** A leaf certificate, with the index for a blocking query on its successor. */
 export interface LeafAnswer {
   readonly certificate: IssuedCert
   readonly index: number
@@ -43,17 +44,17 @@ export interface LeafAnswer {
 interface LeafRequest {
   readonly firstAskedMs: number
   lastAskedMs: number
-  /** Who asked last; the leaf counts as theirs. */
+  /** The most recent requester, whose quota the leaf counts against. */
   asker: string
   index: number
-  /** What its certificate names besides its identity. */
+  /** The certificate's SANs, other than its SPIFFE ID. */
   readonly names: Pick<RequestOptions, 'dnsNames' | 'ipAddresses'>
   readonly waiting: Set<() => void>
-  /** Why there is none yet. */
+  /** The reason why no certificate has been issued yet. */
   error: HanseError | undefined
 }
 
-/** How a leaf is waited for. */
+/** Blocking query options for a leaf. */
 export interface LeafWait {
   readonly minIndex: number
   readonly waitMs: number
@@ -77,12 +78,14 @@ function makeKey(): Promise<KeyObject> {
   })
 }
 
-/** Wakes all who wait; each removes itself from the list. */
+/** Wakes all waiters. Each removes itself from the set. */
 function wakeAll(waiting: Iterable<() => void>): void {
   for (const wake of [...waiting]) wake()
 }
 
-/** Until when an error is kept from those who wait for a first leaf: the authority may only be restarting. */
+/**
+ * Returns how long to withhold an error from clients waiting for a first leaf, because the CA may only be restarting.
+ */
 function heldUntilMs(error: HanseError, { firstAskedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstAskedMs + HOLD_MS : Number.NEGATIVE_INFINITY
 }
@@ -91,18 +94,18 @@ export class Leafs {
   readonly #datacenter: string
   readonly #dependencies: LeafsDependencies
   readonly #wanted = new Map<string, LeafRequest>()
-  /** The names that are wanted, by who asked for them. */
+  /** The cached SPIFFE IDs, by requester. */
   readonly #places: FairPlaces<string>
-  /** Since when no authority is known; undefined while one is. */
+  /** Since when the CA roots have been unavailable. Undefined while they are available. */
   #rootlessSinceMs: number | undefined
-  /** Callers that wait until there is an authority. */
+  /** Requests waiting for the CA roots. */
   readonly #rootless = new Set<() => void>()
   #manager = newLeafManager()
   #timer: Timer | undefined
   #cancelWatch: () => void = () => {}
   #stopped = false
 
-  /** @param limit - most leafs that are kept */
+  /** @param limit - maximum number of cached leaf certificates */
   constructor(datacenter: string, dependencies: LeafsDependencies, limit = MAX_LEAFS) {
     this.#datacenter = datacenter
     this.#places = new FairPlaces(limit)
@@ -123,17 +126,17 @@ export class Leafs {
   }
 
   /**
-   * The leaf of a service, once its index is above `minIndex`, or the current one when the wait is over.
+   * Returns a service's leaf once its index exceeds `minIndex`, or the current leaf when the wait times out.
    *
-   * @param options.asker - whose share of the leafs it takes; by default the service has one of its own
-   * @throws CA_NOT_READY when there has been no authority for a while: it may only be starting, or restored;
-   *   CA_TOO_MANY_LEAFS; what signing throws
+   * @param options.asker - the requester whose quota the leaf counts against; by default each service has its own quota
+   * @throws CA_NOT_READY if the CA stays unavailable beyond a grace period for startup or restore; CA_TOO_MANY_LEAFS;
+   *   signing errors
    */
   get(service: string, options: LeafWait): Promise<LeafAnswer> {
     return this.#get((trustDomain) => serviceId(trustDomain, this.#datacenter, service), {}, options)
   }
 
-  /** The same for this server itself, with the names by which servers of the datacenter are called. @throws as get() */
+  /** Like `get()`, but for this server's own certificate, with the datacenter's server DNS names. */
   server(domain: string, options: LeafWait): Promise<LeafAnswer> {
     const datacenter = this.#datacenter
     const idOf = (trustDomain: string) => ({ kind: 'server', trustDomain, partition: 'default', datacenter }) as const
@@ -161,7 +164,7 @@ export class Leafs {
     }
   }
 
-  /** @throws CA_NOT_READY when none has been known for a while */
+  /** @throws CA_NOT_READY if the CA roots stay unavailable */
   async #clusterId(deadline: number, signal: AbortSignal): Promise<string> {
     for (;;) {
       const known = this.#dependencies.state.read((tx) => tx.caRoots()).value?.ClusterID ?? ''
@@ -173,7 +176,7 @@ export class Leafs {
     }
   }
 
-  /** PEM texts of all leafs that are kept. */
+  /** Returns all cached leaf certificates as PEM. */
   certificates(): readonly string[] {
     return [...this.#manager.leafs.values()].flatMap(({ certificate }) => (certificate ? [certificate.CertPEM] : []))
   }
@@ -201,9 +204,9 @@ export class Leafs {
   }
 
   /**
-   * Gives up the leaf that was not asked for the longest, of the asker who has the most.
+   * Evicts the least recently used (LRU) leaf of the requester that holds the most.
    *
-   * @throws CA_TOO_MANY_LEAFS while it is in use, unless its asker has at least two more than `asker`
+   * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more than `asker`
    */
   #makeRoom(asker: string): void {
     const uri = this.#places.next ?? ''
@@ -258,7 +261,7 @@ export class Leafs {
     wakeAll(wanted.waiting)
   }
 
-  /** Tells those who wait for a first leaf that there is none; the manager tries again by itself. */
+  /** Wakes the requests waiting for a first leaf after a failure. The manager retries on its own. */
   #unavailable(uri: string): void {
     wakeAll(this.#wanted.get(uri)?.waiting ?? [])
   }
@@ -274,7 +277,7 @@ export class Leafs {
       this.#step({ kind: 'issued', uri, certificate, keyPem: keyPem(key) })
     } catch (error) {
       if (wanted) wanted.error = error instanceof HanseError ? error : caError('CA_NOT_READY', {}, error)
-      log.warn('a leaf certificate was not signed', { uri, code: codeOf(error), error: messageOf(error) })
+      log.warn('failed to sign a leaf certificate', { uri, code: codeOf(error), error: messageOf(error) })
       this.#step({ kind: 'refused', uri, reason: messageOf(error) })
     }
   }

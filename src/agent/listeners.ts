@@ -1,6 +1,7 @@
 /**
- * The ports that users and proxies talk to: HTTP, HTTPS, DNS and gRPC. One that cannot be opened ends the start, also a default one: a server
- * that runs without its API looks well and is of no use, and its clients talk to whoever has the port.
+ * Opens the listeners for users and proxies: HTTP, HTTPS, DNS and gRPC. A failed bind aborts startup, even for a
+ * default port. A server without its API would look healthy but be useless, and its clients would reach whichever
+ * process owns the port.
  */
 import { readFileSync } from 'node:fs'
 import type { DnsServer, DnsSettings, HttpServer, ListenAddress, Listener } from '#api'
@@ -10,18 +11,18 @@ import { agentError } from './agent-errors.ts'
 import { UNIX_PREFIX } from './config/addresses.ts'
 import type { RuntimeConfig, UnixSocketsConfig } from './config/runtime.ts'
 
-/** The addresses at which users can reach this server. */
+/** The bound addresses of this server's user-facing listeners. */
 export interface OpenPorts {
-  /** "host:port" or "unix:///path" of each. */
+  /** Each entry is "host:port" or "unix:///path". */
   readonly http: readonly string[]
   readonly https: readonly string[]
   readonly dns: readonly string[]
-  /** gRPC, plain and with TLS. */
+  /** Plaintext gRPC. `grpcTls` is gRPC over TLS. */
   readonly grpc: readonly string[]
   readonly grpcTls: readonly string[]
 }
 
-/** The addresses at which proxies can reach this server. */
+/** The bound gRPC addresses, which proxies connect to. */
 export type GrpcAddresses = Pick<OpenPorts, 'grpc' | 'grpcTls'>
 
 interface PortToOpen {
@@ -31,9 +32,10 @@ interface PortToOpen {
 }
 
 /**
- * Opens the ports that the configuration names: DNS and HTTP, and HTTPS where there is a certificate.
+ * Opens the configured DNS and HTTP listeners, and HTTPS if there is a certificate.
  *
- * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED; ports opened by then are their servers' to close
+ * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED; listeners opened before the failure must be closed by their
+ *   servers
  */
 export async function openPorts(
   config: RuntimeConfig,
@@ -67,10 +69,10 @@ export async function openPorts(
 }
 
 /**
- * Opens the gRPC ports. One that nobody asked for is left closed when it cannot be opened: several servers of one machine go on as
- * before there was such a port.
+ * Opens the gRPC listeners. A port that is enabled only by default stays closed if it cannot be bound, so that several
+ * servers can run on one host without configuring it.
  *
- * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED for one that the configuration names
+ * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED for an explicitly configured port
  */
 export async function openGrpcPorts(
   config: RuntimeConfig,
@@ -85,15 +87,15 @@ export async function openGrpcPorts(
       return await openAll({ hosts: listen[name], port: ports[name], open: at })
     } catch (error) {
       if (!optionalPorts.includes(name)) throw error
-      const remedy = `set ${setting} to a free port, or to -1 where no Envoy asks`
-      log.warn('a port stays closed that is open by default', { error: messageOf(error), remedy })
+      const remedy = `set ${setting} to a free port, or to -1 if no Envoy uses this server`
+      log.warn('failed to open a default port, continuing without it', { error: messageOf(error), remedy })
       return []
     }
   }
   return { grpc: await open('grpc', 'ports.grpc'), grpcTls: await open('grpcTls', 'ports.grpc_tls') }
 }
 
-/** The port of the first address that has one; -1 where there is none. */
+/** Returns the port of the first TCP address, or -1 if there is none. */
 export function portOf(addresses: readonly string[]): number {
   for (const address of addresses) {
     const port = address.startsWith(UNIX_PREFIX) ? undefined : parseHostPort(address)?.port
@@ -115,7 +117,10 @@ function socketOf(address: string, { user, groupId, mode }: UnixSocketsConfig): 
   }
 }
 
-/** Checks that this machine knows the user who is to own the Unix sockets, where there are any. @throws UNKNOWN_USER */
+/**
+ * Verifies that the configured owner of the Unix sockets exists on this host, if any sockets are used. @throws
+ * UNKNOWN_USER
+ */
 export function checkSocketUser({ listen, unixSockets: { user } }: RuntimeConfig): void {
   const hasSockets = [...listen.http, ...listen.https, ...listen.grpc, ...listen.grpcTls].some((address) =>
     address.startsWith(UNIX_PREFIX),
@@ -123,7 +128,7 @@ export function checkSocketUser({ listen, unixSockets: { user } }: RuntimeConfig
   if (hasSockets && user !== undefined) userIdOf(user)
 }
 
-/** The number of a user of this machine. @throws UNKNOWN_USER */
+/** Resolves a user name to a UID. @throws UNKNOWN_USER */
 function userIdOf(user: string): number {
   if (/^\d{1,9}$/.test(user)) return Number(user)
   const line = readFileSync('/etc/passwd', 'utf8')
@@ -133,7 +138,7 @@ function userIdOf(user: string): number {
   return Number(line.split(':')[2])
 }
 
-/** What the HTTPS port shows and asks for. */
+/** Returns the TLS options of the HTTPS listener: its certificate and client verification. */
 export function tlsOptions({ tls }: RuntimeConfig, identity: TlsIdentity): NonNullable<ListenAddress['tls']> {
   const { verifyIncoming } = tls.https
   const context = verifyIncoming ? askingContextOf(identity) : secureContextOf(identity)

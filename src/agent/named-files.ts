@@ -1,6 +1,6 @@
 /**
- * What a configuration names on this machine: certificates with their keys, and a user. A start reads it before anything
- * else, a reload before it changes anything, and a validation instead of a start.
+ * Reads and validates the host resources that a configuration refers to: certificates, keys and the socket owner. This
+ * runs first at startup, before a reload changes anything, and in `hanse validate`.
  */
 import type { Clock } from '#base'
 import type { TlsIdentity } from '#net'
@@ -10,25 +10,25 @@ import { etcdIdentity, memberTls } from './etcd/certificates.ts'
 import { checkSocketUser } from './listeners.ts'
 import { loadIdentity } from './tls-files.ts'
 
-/** The certificates that a configuration names. */
+/** The TLS identities that a configuration refers to. */
 export interface NamedFiles {
-  /** Of the server port, with the names that other datacenters verify when they come by gateways. */
+  /** The RPC port's identity, with the names that other datacenters verify through mesh gateways. */
   server: TlsIdentity | undefined
-  /** Of the HTTPS port, where there is one. */
+  /** The HTTPS listener's identity, if it is enabled. */
   https: TlsIdentity | undefined
-  /** Of the gRPC port with TLS, likewise. */
+  /** The gRPC TLS listener's identity, if it is enabled. */
   grpc: TlsIdentity | undefined
 }
 
-/** Finds out whether the programs that a configuration needs are there. @throws ETCD_NOT_FOUND, ETCD_TOO_OLD */
+/** Verifies that the binaries required by a configuration are installed. @throws ETCD_NOT_FOUND, ETCD_TOO_OLD */
 export async function checkPrograms({ store }: RuntimeConfig, signal: AbortSignal): Promise<void> {
   if (store.kind === 'own-etcd') await inspectEtcd(store.binary, { signal })
 }
 
 /**
- * Reads and checks what a configuration names on this machine.
+ * Reads and validates the files and the user that a configuration refers to.
  *
- * @throws TLS_FILE_UNREADABLE, ETCD_CERTIFICATE, UNKNOWN_USER; X509_ codes of #codec naming the file that is wrong
+ * @throws TLS_FILE_UNREADABLE, ETCD_CERTIFICATE, UNKNOWN_USER; X509_ codes of #codec, which name the invalid file
  */
 export function readNamedFiles(config: RuntimeConfig, clock: Clock): NamedFiles {
   const { connect, datacenter, domain, nodeName, ports, store, tls } = config

@@ -1,5 +1,5 @@
 /**
- * The node's ID: made once, kept in the data directory, the same over restarts.
+ * The node ID, which is generated once and persisted in the data directory across restarts.
  */
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,9 +9,9 @@ import { agentError } from './agent-errors.ts'
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/
 
 /**
- * The ID of the node whose data a directory has, made where there is none yet.
+ * Returns the node ID stored in a data directory, generating one if there is none.
  *
- * @param configured - `node_id` of the configuration, which wins and is kept
+ * @param configured - the `node_id` setting, which takes precedence and is persisted
  * @throws DATA_DIR_UNWRITABLE, NODE_ID_CORRUPT
  */
 export function nodeIdOf(dataDir: string, configured: string | undefined, random: Random): string {
@@ -29,7 +29,7 @@ export function nodeIdOf(dataDir: string, configured: string | undefined, random
   return id
 }
 
-/** @param replaceable - whether a file without a valid ID counts as missing */
+/** @param replaceable - whether to treat a file with an invalid ID as missing */
 function readStored(path: string, replaceable: boolean): string | undefined {
   let text: string
   try {
@@ -43,7 +43,10 @@ function readStored(path: string, replaceable: boolean): string | undefined {
   return text
 }
 
-/** When the data directory was first used, in milliseconds since 1970; undefined where the file system does not keep that. */
+/**
+ * Returns when the data directory was first used, as a Unix time in milliseconds. Undefined if the file system does not
+ * record creation times.
+ */
 export function begunMs(dataDir: string): number | undefined {
   return Math.floor(statSync(join(dataDir, 'node-id')).birthtimeMs) || undefined
 }

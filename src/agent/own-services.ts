@@ -1,4 +1,7 @@
-/** This agent's own services: their registrations and checks, their certificates, and what their proxies must know. */
+/**
+ * Starts the components for this agent's local services: registrations, health checks, leaf certificates and proxy
+ * config.
+ */
 import { environment } from '#base'
 import { allowsWithoutIntention } from '#endpoints'
 import { Rulesets } from '#rulesets'
@@ -16,14 +19,14 @@ import { UserEvents } from './user-events.ts'
 export interface OwnServices {
   readonly local: RegisteredServices
   readonly events: UserEvents
-  /** Absent where connect is disabled. */
+  /** Undefined if the service mesh (`connect`) is disabled. */
   readonly leafs: Leafs | undefined
   readonly proxies: Rulesets
-  /** The Envoys that get their rulesets here. */
+  /** The Envoy proxies that get their xDS configuration from this server. */
   readonly envoys: ConnectedProxies
 }
 
-/** Brings the services of this agent back, and starts what works for them. @throws LOCAL_FILE_UNWRITABLE */
+/** Restores the agent's local services and starts their supporting components. @throws LOCAL_FILE_UNWRITABLE */
 export async function startOwnServices(
   options: CoreOptions,
   dependencies: CoreDependencies,

@@ -1,27 +1,28 @@
 /**
- * Scales reader threads: starts them when repeated reads need them, as many as CPU and memory allow, and stops them when the load is gone.
+ * Autoscales the worker threads that serve cached reads. Starts them under sustained read load, within CPU and memory
+ * limits, and stops them when idle.
  */
 import type { DnsServer, HttpServer, Readers } from '#api'
 import { busyShare, type Clock, CORES, cgroupLimits, type Logger, residentBytes } from '#base'
 
-/** A main thread that feeds more than so many has nothing left for what they cannot answer. */
+/** With more workers, the main thread would have no time left for the requests that they cannot serve. */
 const MOST_READERS = 15
 export const LOOK_EVERY_MS = 5_000
-/** Readers stop after this long without load. */
+/** Workers stop after this long without load. */
 export const IDLE_MS = 30_000
-/** Resident memory of one reader under load. An empty worker thread of Node takes 7 to 10 MiB. */
+/** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
 export const READER_BYTES = 12 * 1024 * 1024
-/** Readers may add this share to the memory that the server uses without them. */
+/** Workers may add this fraction to the memory that the server uses without them. */
 const MEMORY_SHARE = 0.5
-/** No reader is started beyond this share of the cgroup's memory limit. */
+/** No worker is started beyond this fraction of the cgroup's memory limit. */
 const LIMIT_SHARE = 0.75
 
-/** Readers start when the main thread's utilization and the cached reads per second both reach these values. */
+/** Workers start when the main thread's utilization and the cached reads per second both reach these values. */
 const AUTOMATIC = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
-/** With `performance.reader_threads` the operator wants readers for any sustained load. */
+/** If `performance.reader_threads` is set, workers start for any sustained load. */
 const CONFIGURED = { busyShare: 0, startPerS: 100, stopPerS: 10 }
 
-/** What the process uses and may use. */
+/** The process's resource usage and limits. */
 export interface Resources {
   cores(): number
   memoryLimitBytes(): number
@@ -49,12 +50,12 @@ interface ScalingOptions {
 
 type Scaled = Pick<Readers, 'start' | 'stop' | 'count' | 'threads' | 'answers' | 'sharedBytes'>
 
-/** Whether there may ever be such threads. @param wanted - `performance.reader_threads` */
+/** Whether worker threads can ever be used on this host. @param wanted - `performance.reader_threads` */
 export function mayHaveReaders(wanted: number | undefined): boolean {
   return process.platform === 'linux' && (wanted ?? usableCores() - 1) > 0
 }
 
-/** Starts the configured readers, and from then on follows the load. @returns stops the scaling */
+/** Starts the configured workers, then scales them with the load. @returns a function that stops the autoscaling */
 export async function startReaders(
   readers: Scaled,
   wanted: number | undefined,
@@ -68,11 +69,11 @@ export async function startReaders(
     const more = Math.min(most - before, budget.moreThreads())
     if (more > 0) await readers.start(more)
     budget.noteThreads()
-    if (readers.count > before) log.info('started reader threads', { running: readers.count, most })
+    if (readers.count > before) log.info('started worker threads', { running: readers.count, most })
   }
   if (wanted !== undefined) {
     await grow()
-    if (readers.count < wanted) log.info('further reader threads start under load, as memory allows', { wanted })
+    if (readers.count < wanted) log.info('more worker threads will start under load, as memory allows', { wanted })
   }
   const answered = () => http.answeredAgain + dns.answeredAtOnce + readers.answers
   let before = answered()
@@ -87,7 +88,7 @@ export async function startReaders(
     if (growing !== undefined) return
     budget.noteThreads()
     if (idleMs >= IDLE_MS && readers.count > 0) {
-      log.info('stopping reader threads: the load is gone', { running: readers.count })
+      log.info('stopping idle worker threads', { running: readers.count })
       readers.stop()
     } else if (isBusy && perS >= thresholds.startPerS) {
       growing = grow().finally(() => {
@@ -98,12 +99,15 @@ export async function startReaders(
   return () => looking.cancel()
 }
 
-/** Keeps the server within 1.5 times its memory without readers, and below its cgroup's limit. */
+/** Limits the server to 1.5 times its memory without workers, and keeps it below its cgroup's limit. */
 class MemoryBudget {
   readonly #readers: Scaled
   readonly #resources: Resources
   readonly #startBytes: number
-  /** The allocator may keep an ended thread's memory for the next thread, and that must not count as the server's own. */
+  /**
+   * The allocator may retain an exited thread's memory for the next thread. That must not count as the server's own
+   * memory.
+   */
   #peakThreads = 0
 
   constructor(readers: Scaled, resources: Resources) {
@@ -112,7 +116,7 @@ class MemoryBudget {
     this.#startBytes = resources.residentBytes() ?? 0
   }
 
-  /** How many more threads fit now. Threads that are still draining count. */
+  /** Returns how many more threads fit in the budget. Threads that are still draining count against it. */
   moreThreads(): number {
     const { threads, sharedBytes } = this.#readers
     const resident = this.#resources.residentBytes()

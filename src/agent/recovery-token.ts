@@ -1,6 +1,7 @@
 /**
- * A recovery token in the data directory, for who has lost all others, or never had one: whoever may read the directory of a server is
- * its operator. It is made anew at each start, so that a copy of the directory opens nothing later.
+ * Writes a recovery token to the data directory, for operators who have lost all other tokens or never had one. Anyone
+ * who can read a server's data directory is treated as its operator. The token is regenerated at each start, so that an
+ * old backup of the directory grants no access.
  */
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +10,7 @@ import { type Logger, messageOf, type Random, uuid } from '#base'
 const FILE = 'recovery.token'
 const SECRET_FILE_MODE = 0o600
 
-/** @returns the token; empty where it cannot be written, since nothing else needs it */
+/** Generates and writes the recovery token. @returns the token, or '' if it cannot be written, which is not fatal */
 export function makeRecoveryToken(dataDir: string, random: Random, log: Logger): string {
   const path = join(dataDir, FILE)
   const token = uuid(random)
@@ -18,7 +19,7 @@ export function makeRecoveryToken(dataDir: string, random: Random, log: Logger):
     renameSync(`${path}.new`, path)
     return token
   } catch (error) {
-    log.warn('there is no recovery token in the data directory', { path, error: messageOf(error) })
+    log.warn('failed to write the recovery token to the data directory', { path, error: messageOf(error) })
     return ''
   }
 }

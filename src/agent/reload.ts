@@ -1,14 +1,16 @@
 /**
- * Which differences between two configurations a reload can apply, and which need a restart.
+ * Classifies the differences between two configurations into those that a reload applies and those that require a
+ * restart.
  *
- * The key table says it per key (`reload`); here it is asked of RuntimeConfig's fields, which is what parts hold.
+ * The key table records this per key (`reload`). This file does so per RuntimeConfig field, because components hold
+ * those fields.
  */
 import type { RuntimeConfig } from './config/runtime.ts'
 
 export interface ReloadPlan {
-  /** Fields of RuntimeConfig that changed and take effect now. */
+  /** Changed RuntimeConfig fields that take effect immediately. */
   readonly apply: readonly (keyof RuntimeConfig)[]
-  /** Fields that changed and wait for a restart; paths such as `limits.kvMaxValueBytes` where only a part waits. */
+  /** Changed fields that require a restart. A path such as `limits.kvMaxValueBytes` names a single nested field. */
   readonly restart: readonly string[]
 }
 
@@ -45,7 +47,7 @@ export function reloadable(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
   return { apply, restart }
 }
 
-/** The `verify_*` settings that are on in `running` and off in `loaded`. */
+/** Returns the `verify_*` settings that are enabled in the running configuration and disabled in the new one. */
 export function verificationsEnded({ tls: before }: RuntimeConfig, { tls: after }: RuntimeConfig): string[] {
   const settings = [
     ['tls.internal_rpc.verify_incoming', 'internalRpc', 'verifyIncoming'],
@@ -57,7 +59,7 @@ export function verificationsEnded({ tls: before }: RuntimeConfig, { tls: after 
   return settings.filter(([, port, field]) => before[port][field] && !after[port][field]).map(([key]) => key)
 }
 
-/** Whether there is a certificate to open the HTTPS port with, which happens at a start only. */
+/** Whether the HTTPS port is enabled and has a certificate. The port is opened only at startup. */
 function hasHttps({ ports, tls: { https } }: RuntimeConfig): boolean {
   return ports.https >= 0 && https.certFile !== '' && https.keyFile !== ''
 }

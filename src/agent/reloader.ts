@@ -1,6 +1,6 @@
 /**
- * A reload of the configuration. All that can be refused is worked out first; only then is anything changed, and then all of
- * it. So a reload that fails leaves the server as it was.
+ * Reloads the configuration in two phases: it first validates and prepares everything, then applies everything. A
+ * failed reload therefore leaves the server unchanged.
  */
 import type { DnsServer, HttpServer } from '#api'
 import { type Clock, type Logger, type LogSink, messageOf } from '#base'
@@ -22,7 +22,7 @@ export interface ReadConfig {
 
 export interface ReloadParts {
   readonly read: () => ReadConfig
-  /** What is in force; it gets the new settings. */
+  /** The settings in effect, which a reload updates in place. */
   readonly settings: Settings
   readonly core: ServerCore
   readonly local: RegisteredServices
@@ -34,32 +34,35 @@ export interface ReloadParts {
   readonly log: Logger
 }
 
-/** Returns the function that reloads. It throws what is wrong with the new configuration, and has changed nothing then. */
+/** Returns the reload function. If the new configuration is invalid, that function throws and changes nothing. */
 export function makeReload(parts: ReloadParts): () => Promise<void> {
   const started = parts.settings.config
   const reload = async () => {
     const { config, warnings } = parts.read()
     const { apply } = reloadable(parts.settings.config, config)
-    // Changes that an earlier reload brought may still wait for a restart.
+    // Compare with the startup configuration: changes from an earlier reload may still need a restart.
     const { restart } = reloadable(started, config)
     const change = prepare(config, parts)
     for (const warning of warnings) parts.log.warn(warning)
-    for (const setting of restart) parts.log.warn('changed, and takes effect at the next start only', { setting })
+    for (const setting of restart) parts.log.warn('changed setting requires a restart to take effect', { setting })
     for (const setting of verificationsEnded(parts.settings.config, config)) {
-      parts.log.warn('this reload turns a verification of certificates off', { setting })
+      parts.log.warn('this reload disables a certificate verification setting', { setting })
     }
     await change()
     parts.log.info('configuration reloaded', { applied: apply.join(',') || 'nothing' })
   }
   let last: Promise<void> = Promise.resolve()
   return () => {
-    // Reloads run one after another: one that waits for the catalog would otherwise put its configuration over a later one.
+    // Serialize reloads. Otherwise a reload waiting for the catalog could overwrite a later one.
     last = last.catch(() => undefined).then(reload)
     return last
   }
 }
 
-/** Works out everything that a configuration changes. @returns what changes it @throws what is wrong with it */
+/**
+ * Validates a configuration and prepares its changes. @returns a function that applies them @throws the validation
+ * error
+ */
 function prepare(config: RuntimeConfig, parts: ReloadParts): () => Promise<void> {
   const { settings, core, local, http, dns, watches, logSink, clock, log } = parts
   const next = settingsOf(config, clock)
@@ -70,9 +73,9 @@ function prepare(config: RuntimeConfig, parts: ReloadParts): () => Promise<void>
   const dnsOptions = dnsSettings(config)
   const tls = next.https && tlsOptions(config, next.https)
   return async () => {
-    // The files of what users registered come first: a disk that is full or broken may still refuse them.
+    // Update the registration files first, because a full or failing disk can still make this step fail.
     await useDefinitions()
-    // An open HTTPS port keeps its certificate when the configuration has none: only a restart closes it.
+    // An open HTTPS port keeps its certificate if the new configuration has none. Only a restart closes it.
     Object.assign(settings, next, { https: next.https ?? settings.https })
     if (tls) await http.renewTls(tls)
     useStoreIdentity()
@@ -83,7 +86,7 @@ function prepare(config: RuntimeConfig, parts: ReloadParts): () => Promise<void>
     await watches.replace(config.watches)
     if (!core.leadership.leading) return
     await seedEntries(config, core, logSink).catch((error: unknown) => {
-      log.error('configured entries are not in the catalog yet', { error: messageOf(error) })
+      log.error('failed to write the bootstrap config entries', { error: messageOf(error) })
     })
   }
 }

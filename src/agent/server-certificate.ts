@@ -1,24 +1,24 @@
 /**
- * What the gRPC port with TLS shows: the certificate that is configured, or else one of the mesh's authority with the identity and
- * the names of a server, renewed in time. Proxies know that authority anyway, so the port needs no files.
+ * The certificate of the gRPC TLS port: either the configured one, or an automatically renewed server certificate from
+ * the mesh CA. Proxies already trust that CA, so the port needs no certificate files.
  */
 import { type Clock, type Logger, messageOf, sleep } from '#base'
 import type { GrpcTls, TlsIdentity } from '#net'
 import type { CoreOptions } from './core/options.ts'
 import type { Leafs } from './leafs.ts'
 
-/** How long one question for a newer certificate waits. */
+/** Wait time of each blocking query for a renewed certificate. */
 const WAIT_MS = 600_000
 const RETRY_MS = 1_000
 
 export interface ServerCertificateDependencies {
-  /** Absent where connect is disabled. */
+  /** Undefined if the service mesh (`connect`) is disabled. */
   readonly leafs: Leafs | undefined
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** Keeps this server's certificate of the mesh. */
+/** Obtains and renews this server's mesh certificate. */
 export class ServerCertificate {
   readonly #options: Pick<CoreOptions, 'config' | 'grpc' | 'tls'>
   readonly #dependencies: ServerCertificateDependencies
@@ -39,10 +39,13 @@ export class ServerCertificate {
     this.#stop.abort()
   }
 
-  /** Undefined while there is nothing to show, and where clients must be verified and there is no CA to do it by. */
+  /**
+   * Returns the port's TLS settings. Undefined if there is no certificate yet, or if clients must be verified but there
+   * is no CA.
+   */
   shown(): GrpcTls | undefined {
     const { verifyIncoming, minVersion, cipherSuites } = this.#options.tls().grpc
-    // A reload may have changed what is spoken.
+    // A reload may have changed the TLS version or cipher suites.
     if (this.#leaf && (this.#leaf.minVersion !== minVersion || this.#leaf.cipherSuites !== cipherSuites)) {
       this.#leaf = { ...this.#leaf, minVersion, cipherSuites }
     }

@@ -1,14 +1,16 @@
-/** The settings that are in force: a reload replaces all of them at one moment. */
+/**
+ * The settings currently in effect, which a reload replaces atomically.
+ */
 import type { Clock } from '#base'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { type NamedFiles, readNamedFiles } from './named-files.ts'
 
-/** The configuration as it is now, with the certificates that it names. */
+/** The current configuration, with the TLS identities that it refers to. */
 export interface Settings extends NamedFiles {
   config: RuntimeConfig
 }
 
-/** Reads what a configuration names on this machine. @throws what readNamedFiles() throws */
+/** Loads the TLS identities for a configuration. @throws the errors of `readNamedFiles()` */
 export function settingsOf(config: RuntimeConfig, clock: Clock): Settings {
   return { config, ...readNamedFiles(config, clock) }
 }

@@ -1,11 +1,12 @@
 /**
- * The shutdown of a server: because it was asked for, or because the server must not go on. It happens once, whoever asks first.
+ * Shuts a server down, either on request or after a fatal condition. The shutdown runs only once, and the first cause
+ * wins.
  */
 import { aborted, type Clock, HanseError, type Logger, messageOf, sleep } from '#base'
 import type { ServerCore } from './core/server-core.ts'
 import type { Started } from './started.ts'
 
-/** The parts that are stopped, and how long other servers have to notice that this one leaves. */
+/** The components to stop, and how long to wait for other servers to notice a leave. */
 export interface ShutdownDependencies {
   readonly started: Started
   readonly leaveDrainMs: number
@@ -13,7 +14,9 @@ export interface ShutdownDependencies {
   readonly log: Logger
 }
 
-/** Stops a server. It exists from the beginning of the start, because others may remove this server while it starts. */
+/**
+ * Stops a server. It is created at the beginning of startup, because other servers may remove this one while it starts.
+ */
 export class Shutdown {
   readonly #dependencies: ShutdownDependencies
   readonly #stopped = Promise.withResolvers<string | undefined>()
@@ -26,41 +29,46 @@ export class Shutdown {
     this.#dependencies = dependencies
   }
 
-  /** Resolves when the server has stopped: with undefined when it was asked to, else with the reason. */
+  /** Resolves when the server has stopped: with undefined after a requested stop, otherwise with the reason. */
   get stopped(): Promise<string | undefined> {
     return this.#stopped.promise
   }
 
-  /** From now on stops the server when it must not serve any more, or has lost a part that it needs. */
+  /** Stops the server if it must no longer serve, or if an essential component exits. */
   watch(core: ServerCore): void {
     const { log } = this.#dependencies
     this.#core = core
     void core.gossip.ended.then((reason) => {
       if (reason === undefined) return
-      log.error('the gossip thread has ended, the server stops', { error: reason })
-      void this.stop(`the gossip thread has ended: ${reason}`)
+      log.error('the gossip thread exited, shutting down', { error: reason })
+      void this.stop(`the gossip thread exited: ${reason}`)
     })
     void aborted(core.mustEnd).then(() => {
       if (this.#stopping !== undefined) return
-      log.error('this server must not serve, and stops', { reason: messageOf(core.mustEnd.reason) })
+      log.error('this server cannot continue serving, shutting down', { reason: messageOf(core.mustEnd.reason) })
       void this.stop(inFull(core.mustEnd.reason))
     })
     if (this.#isRemoved) this.removed()
   }
 
-  /** The other servers have removed this one from etcd. While it starts, it is stopped once there is something to stop. */
+  /** Handles this server's removal from etcd. During startup, the stop is deferred until the core exists. */
   removed(): void {
     this.#isRemoved = true
     if (this.#core === undefined) return
     this.#core.store.etcd?.putAside()
-    this.#dependencies.log.error('the other servers have removed this one from etcd, the server stops')
-    void this.stop('the other servers have removed this one from etcd; the next start joins them anew')
+    this.#dependencies.log.error('this server was removed from etcd by the other servers, shutting down')
+    void this.stop(
+      'this server was removed from etcd by the other servers; it will rejoin as a new member at the next start',
+    )
   }
 
-  /** Stops without leaving the pools: others see this server fail. @param failure - the reason, where nobody has asked for it */
+  /**
+   * Stops without leaving the pools, so other members see this server as failed. @param failure - the reason for an
+   * unrequested stop
+   */
   stop(failure?: string): Promise<void> {
     this.#stopping ??= (async () => {
-      // Another server takes the duties over while we are still stopping.
+      // Release leadership first, so that another server takes over while this one is still stopping.
       await this.#core?.leadership.stop()
       await this.#dependencies.started.stop()
       this.#stopped.resolve(failure)
@@ -68,7 +76,7 @@ export class Shutdown {
     return this.#stopping
   }
 
-  /** Leaves both pools, then stops. What fails on the way is told, and the server stops all the same. */
+  /** Leaves both pools gracefully, then stops. A failed step is logged, and the server still stops. */
   leave(): Promise<void> {
     this.#leaving ??= this.#leaveOnce()
     return this.#leaving
@@ -79,21 +87,24 @@ export class Shutdown {
     log.info('leaving')
     const core = this.#core
     const steps: readonly [what: string, step: () => Promise<unknown> | undefined][] = [
-      ['give up the lead', () => core?.leadership.stop()],
+      ['release leadership', () => core?.leadership.stop()],
       ['leave the WAN pool', () => core?.gossip.wan?.leave()],
       ['leave the LAN pool', () => core?.gossip.lan.leave()],
-      ['wait until others have noticed', () => sleep(clock, leaveDrainMs)],
+      ['wait for the leave to propagate', () => sleep(clock, leaveDrainMs)],
       ['leave etcd', () => core?.store.etcd?.leave()],
     ]
     let failure: string | undefined
     for (const [what, step] of steps) {
-      // A server that must not go on stops at once, with a reason of its own.
+      // A fatal condition stops the server immediately, with its own reason.
       if (this.#stopping !== undefined) break
       try {
         await step()
       } catch (error) {
         if (this.#stopping !== undefined) break
-        log.error('leaving failed, others see this server fail', { step: what, error: messageOf(error) })
+        log.error('graceful leave failed, other members will see this server as failed', {
+          step: what,
+          error: messageOf(error),
+        })
         failure ??= `${what}: ${messageOf(error)}`
       }
     }
@@ -101,7 +112,7 @@ export class Shutdown {
   }
 }
 
-/** The message of an error with its hint, for the log. */
+/** Formats an error's message together with its hint. */
 function inFull(error: unknown): string {
   const hint = error instanceof HanseError ? error.hint : undefined
   return hint === undefined ? messageOf(error) : `${messageOf(error)}\nhint: ${hint}`

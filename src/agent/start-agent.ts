@@ -1,10 +1,14 @@
-/** The way to start a server. Its code is loaded here, so that commands that only read a configuration do without it. */
+/**
+ * Entry point for starting a server. It imports the server code lazily, so that commands that only read a configuration
+ * do not load it.
+ */
 import type { Agent, AgentDependencies, AgentOptions } from './agent.ts'
 
 /**
- * Starts a server; resolves when it serves.
+ * Starts a server and resolves once it is serving.
  *
- * @throws HanseError of what is wrong: configuration, certificates, data directory, ports. What has started is stopped
+ * @throws HanseError for a problem with the configuration, certificates, data directory or ports, after stopping the
+ *   components already started
  */
 export async function startAgent(options: AgentOptions, dependencies: AgentDependencies): Promise<Agent> {
   const { startServer } = await import('./agent.ts')

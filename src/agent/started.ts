@@ -1,10 +1,10 @@
 /**
- * What a server has started. Each part is added once, with how it is stopped; a start that fails and a server that stops go
- * the same way back, the newest part first.
+ * The stack of a server's started components, each with its stop function. Both a failed start and a shutdown stop them
+ * in reverse order.
  */
 import { type Logger, messageOf } from '#base'
 
-/** The parts that run, in the order in which they were started. */
+/** The running components, in start order. */
 export class Started {
   readonly #log: Logger
   readonly #stops: (() => unknown)[] = []
@@ -13,19 +13,19 @@ export class Started {
     this.#log = log
   }
 
-  /** Adds a part that has been started, or is about to be. @returns the part */
+  /** Registers a component that has been started or is about to be. @returns the component */
   add<T>(part: T, stop: (part: T) => unknown): T {
     this.#stops.push(() => stop(part))
     return part
   }
 
-  /** Stops all parts. One that fails to stop is logged, and the others are stopped all the same. */
+  /** Stops all components. A failure is logged, and the remaining components are still stopped. */
   async stop(): Promise<void> {
     for (const stop of this.#stops.splice(0).reverse()) {
       try {
         await stop()
       } catch (error) {
-        this.#log.error('a part of the server did not stop as it should', { error: messageOf(error) })
+        this.#log.error('a server component failed to stop cleanly', { error: messageOf(error) })
       }
     }
   }

@@ -1,8 +1,9 @@
 /**
- * Sends the metrics every ten seconds to a statsd server, or to one that knows tags (DogStatsD: the agents of Datadog, Telegraf).
+ * Sends metrics every ten seconds to a statsd server, or to a DogStatsD server, which supports tags (Datadog agent,
+ * Telegraf).
  *
- * Counters are sent as what was added since the last time, times one by one. Of a series that had more times than are kept,
- * the sample rate says how many each stands for.
+ * Counters are sent as deltas since the last flush, and timings as individual samples. If a series had more samples
+ * than are retained, the sample rate is set accordingly.
  *
  * Source: statsd's public description of its metric types; DogStatsD's of its datagrams.
  */
@@ -13,14 +14,14 @@ import { type Clock, type HostPort, type Labels, type Logger, type Metrics, pars
 import type { TelemetryConfig } from './config/runtime.ts'
 
 export const SEND_INTERVAL_MS = 10_000
-/** Fits into one packet on every usual network. */
+/** Fits within the MTU of all common networks. */
 const MAX_DATAGRAM_BYTES = 1400
 
 export interface StatsdOptions {
   readonly server: HostPort
-  /** Those of every metric, as "name:value". Missing: the server knows none, and labels are part of the names. */
+  /** Tags added to every metric, as "name:value". Undefined for plain statsd, where labels become part of the name. */
   readonly tags?: readonly string[]
-  /** Part of the names of gauges, which differ by machine; empty: left out. For a server without tags. */
+  /** Host name inserted into gauge names, or empty to omit it. Used only for plain statsd. */
   readonly hostname?: string
 }
 
@@ -34,7 +35,7 @@ export class StatsdSender {
   readonly #options: StatsdOptions
   readonly #dependencies: StatsdDependencies
   readonly #socket: Socket
-  /** What was sent of each counter and each series of times. */
+  /** The last sent sum of each counter, and the last sent count of each timing series. */
   readonly #sent = new Map<object, number>()
   #timer: { cancel(): void } | undefined
   #failed = false
@@ -66,7 +67,7 @@ export class StatsdSender {
   *#lines(): Generator<string> {
     const { gauges, counters, samples } = this.#dependencies.metrics
     for (const { name, labels, value } of gauges.values()) {
-      // To statsd a sign makes it a change of the value that it has.
+      // Plain statsd treats a signed gauge value as a delta.
       if (value >= 0 || this.#options.tags !== undefined) yield this.#line(this.#gaugeName(name), labels, `${value}|g`)
     }
     for (const counter of counters.values()) {
@@ -96,18 +97,18 @@ export class StatsdSender {
     return `${plain(name)}:${value}${all.length === 0 ? '' : `|#${all.join(',')}`}`
   }
 
-  /** Says once that nothing arrives, and once that it does again. */
+  /** Logs only the transitions between failing and working. */
   #note(error: Error | null): void {
     const failed = error !== null
     if (failed === this.#failed) return
     this.#failed = failed
     const { host, port } = this.#options.server
-    if (failed) this.#dependencies.log.warn('metrics cannot be sent', { host, port, error: error.message })
-    else this.#dependencies.log.info('metrics are sent again', { host, port })
+    if (failed) this.#dependencies.log.warn('failed to send metrics', { host, port, error: error.message })
+    else this.#dependencies.log.info('sending metrics resumed', { host, port })
   }
 }
 
-/** Makes a sender for each server that the configuration names. */
+/** Creates a sender for each configured statsd or DogStatsD server. */
 export function statsdSenders(
   { statsdAddress, dogstatsdAddress, dogstatsdTags, disableHostname }: TelemetryConfig,
   dependencies: StatsdDependencies,
@@ -122,7 +123,7 @@ export function statsdSenders(
   ]
 }
 
-/** Replaces characters that have a meaning in a line. */
+/** Replaces the characters that are reserved in the statsd line format. */
 function plain(text: string): string {
   return text.replace(/[\s:|@#,]/g, '_')
 }

@@ -1,5 +1,5 @@
 /**
- * Certificates from files: what the server port shows and trusts, checked when it is read, read again at a reload.
+ * Loads and validates a listener's certificate, key and trusted CAs from files, at startup and on reload.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,15 +10,19 @@ import { agentError } from './agent-errors.ts'
 import type { TlsInterfaceConfig } from './config/runtime.ts'
 
 /**
- * Reads a file that a TLS setting names. A `ca_file` may not be empty: an empty CA stands for none, and with none the
- * runtime trusts every public one.
+ * Reads the file of a TLS setting. An empty `ca_file` is rejected, because Node would treat it as "no CA configured"
+ * and trust every public CA.
  *
- * @throws TLS_FILE_UNREADABLE naming the setting
+ * @throws TLS_FILE_UNREADABLE, which names the setting
  */
 export function readTlsFile(setting: string, path: string): string {
   const text = readPem(setting, path)
   if (setting.endsWith('ca_file') && text.trim() === '') {
-    throw agentError('TLS_FILE_UNREADABLE', { setting, path, reason: 'it is empty, and must hold a certificate' })
+    throw agentError('TLS_FILE_UNREADABLE', {
+      setting,
+      path,
+      reason: 'the file is empty, but must contain a certificate',
+    })
   }
   return text
 }
@@ -31,17 +35,17 @@ function readPem(setting: string, path: string): string {
   }
 }
 
-/** The CAs of an interface; empty only where it names none. */
+/** Reads an interface's CA certificates. Returns '' only if none are configured. */
 function readAuthorities({ caFile, caPath }: TlsInterfaceConfig): string {
   if (caFile !== '') return readTlsFile('ca_file', caFile)
   if (caPath === '') return ''
   const text = readDirectory(caPath)
   if (text.trim() !== '') return text
-  const reason = 'it has no certificate in a file named *.pem or *.crt'
+  const reason = 'the directory has no certificate in a *.pem or *.crt file'
   throw agentError('TLS_FILE_UNREADABLE', { setting: 'ca_path', path: caPath, reason })
 }
 
-/** All PEM files of `ca_path`, in the order of their names. */
+/** Concatenates the PEM files in `ca_path`, in name order. */
 function readDirectory(path: string): string {
   try {
     const names = readdirSync(path).filter((name) => /\.(pem|crt)$/.test(name))
@@ -55,11 +59,11 @@ function readDirectory(path: string): string {
 }
 
 /**
- * The identity of one interface.
+ * Loads the TLS identity of one interface.
  *
- * @param names - names that the certificate must carry; empty: any
- * @returns undefined when no certificate is configured
- * @throws TLS_FILE_UNREADABLE; X509_ codes of #codec naming the file that is wrong
+ * @param names - DNS names that the certificate must have; empty for no requirement
+ * @returns undefined if no certificate is configured
+ * @throws TLS_FILE_UNREADABLE; X509_ codes of #codec, which name the invalid file
  */
 export function loadIdentity(
   config: TlsInterfaceConfig,

@@ -1,6 +1,5 @@
 /**
- * Gauges that dashboards show of a datacenter and of this server: what the catalog and the store hold, how many members there are,
- * which proxies follow this server, and the memory of the process.
+ * Usage gauges for dashboards: catalog and store object counts, gossip members, connected proxies, and process memory.
  *
  * Source: Consul's public telemetry reference.
  */
@@ -11,14 +10,14 @@ import type { GossipPool } from '#gossip'
 import type { ReadTx, State } from '#state'
 
 const MEASURE_INTERVAL_MS = 10_000
-/** Counting takes this part of the time at most, because requests have to wait for it. */
+/** Maximum fraction of time spent counting, because counting blocks requests. */
 const COUNTING_SHARE = 1 / 1000
 const DATA_PLANES: readonly FollowingProxy['dataPlane'][] = ['envoy', 'built-in']
 
 export interface UsageGaugesDependencies {
   readonly state: State
   readonly lan: Pick<GossipPool, 'members'>
-  /** Those that follow this server. */
+  /** The proxies connected to this server. */
   readonly proxies: { list(): readonly FollowingProxy[] }
   readonly clock: Clock
   readonly metrics: Metrics
@@ -28,7 +27,7 @@ export class UsageGauges {
   readonly #datacenter: string
   readonly #dependencies: UsageGaugesDependencies
   readonly #process = new ProcessUse()
-  /** The index of the state that was counted last: a large catalog is not counted again before it changes. */
+  /** The state index at the last count. An unchanged catalog is not counted again. */
   #counted = -1
   #countAgainMs = Number.NEGATIVE_INFINITY
   #timer: { cancel(): void } | undefined

@@ -1,8 +1,8 @@
 /**
- * The user events that reached this agent: those that are meant for its node, its services and their tags; the last 256.
+ * Buffers the last 256 user events whose node, service and tag filters match this agent.
  *
- * Filters are regular expressions of whoever fired the event: they are matched in linear time, and one that is none, or an
- * event that cannot be read, is counted and left out.
+ * Filters are regular expressions from the event's sender, so they are matched in linear time. An event with an invalid
+ * filter or payload is counted and dropped.
  *
  * Source: docs/protocol/gossip.md §15.
  */
@@ -10,14 +10,14 @@ import { type Logger, type Metrics, messageOf } from '#base'
 import { compileRegex, decodeUserEvent, type NodeService, USER_EVENT_VERSION, UserEvent } from '#codec'
 import type { GossipEvent, GossipPool } from '#gossip'
 
-/** Events that are kept; the oldest goes. */
+/** Buffer size. The oldest event is evicted first. */
 export const MAX_KEPT_EVENTS = 256
-/** What names of user events begin with, where Consul's own messages share the pool. */
+/** Prefix that distinguishes user events from Consul's internal events in the pool. */
 export const EVENT_PREFIX = 'consul:event:'
 
 export interface UserEventsDependencies {
   readonly lan: Pick<GossipPool, 'on'>
-  /** This agent's services as they are now. */
+  /** Returns this agent's current services. */
   readonly services: () => readonly NodeService[]
   readonly log: Logger
   readonly metrics: Metrics
@@ -40,12 +40,12 @@ export class UserEvents {
     this.#cancel()
   }
 
-  /** The oldest first. */
+  /** Returns the buffered events, oldest first. */
   list(): readonly UserEvent[] {
     return this.#kept
   }
 
-  /** Calls back at each event that is kept; the returned function cancels. */
+  /** Calls the callback for each buffered event. The returned function unsubscribes. */
   onEvent(callback: () => void): () => void {
     const own = () => callback()
     this.#listeners.add(own)
@@ -62,7 +62,7 @@ export class UserEvents {
       log.debug('user event', { name: received.Name, id: received.ID })
     } catch (error) {
       metrics.count('hanse.agent.events_unreadable')
-      log.warn('a user event cannot be read', { name: event.name, error: messageOf(error) })
+      log.warn('failed to decode a user event', { name: event.name, error: messageOf(error) })
       return
     }
     for (const callback of [...this.#listeners]) callback()

@@ -1,4 +1,6 @@
-/** The servers that users ask, HTTP and DNS, as the configuration wants them. */
+/**
+ * Creates the user-facing HTTP and DNS servers from the configuration.
+ */
 import { type AgentPort, DnsServer, type HttpServer, httpApi, Readers } from '#api'
 import { openFileLimit } from '#base'
 import { isTokenKind } from './agent-tokens.ts'
@@ -13,7 +15,7 @@ export interface UserServers {
   readonly http: HttpServer
   readonly dns: DnsServer
   readonly ports: OpenPorts
-  /** Answers from now on. Before, HTTP refuses all requests, so that a start may still fail. */
+  /** Starts serving. Until then, HTTP rejects all requests, because startup may still fail. */
   open(): void
 }
 
@@ -45,7 +47,7 @@ export async function startUserServers(
   started.add(readers, (running) => running.close())
   const opened = await openPorts(options.config, { http, dns, httpsIdentity: options.https() })
   if (isShared) started.add(await startReaders(readers, wanted, { clock, log, http, dns }), (stop) => stop())
-  // A default token says what those may see who bring none.
+  // Invalidate the workers' caches: the default token determines what anonymous requests may read.
   core.tokens.onSet(() => readers.endLoans())
   const ports = { ...opened, ...core.grpc.addresses }
   const open = () => {
@@ -54,7 +56,7 @@ export async function startUserServers(
   return { http, dns, ports, open }
 }
 
-/** Makes the HTTP API. @param given.isServing - before that, requests are refused as by a datacenter without a leader */
+/** Creates the HTTP API. @param given.isServing - while false, requests are rejected as if there were no leader */
 function makeHttpServer(
   { config }: CoreOptions,
   { clock, random, metrics, logSink }: CoreDependencies,
@@ -90,7 +92,7 @@ function makeHttpServer(
   })
 }
 
-/** Closes the HTTP API. Blocking queries are answered now, and callers go on waiting elsewhere. */
+/** Closes the HTTP API. Pending blocking queries return immediately, so that clients can retry on another server. */
 async function closeHttpServer(http: HttpServer, { endpoints }: ServerCore): Promise<void> {
   const closed = http.close()
   endpoints.places.finishAll()

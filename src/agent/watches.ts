@@ -1,6 +1,6 @@
 /**
- * The watches of the configuration, run by the agent as `hanse watch` runs one: through its own HTTP API, so that they see
- * what a user with their token sees. A reload ends those that are gone, begins new ones, and leaves the others alone.
+ * Runs the configured watches like `hanse watch`, through the agent's own HTTP API, so that ACLs apply to each watch's
+ * token. A reload stops removed watches, starts new ones, and leaves the rest running.
  */
 import { type Clock, environment, FirstBytes, formatHostPort, type Logger, parseHostPort, type Random } from '#base'
 import { type Ask, type ClientTls, HttpClient } from '#client'
@@ -9,19 +9,20 @@ import { callHandler, questionOf, runHandler, runWatch, watchError } from '#watc
 import { UNIX_PREFIX } from './config/addresses.ts'
 import type { WatchConfig } from './config/watches.ts'
 
-/** Most output of one run of a handler that is logged; the rest is dropped. */
+/** Maximum logged output of one handler run. The rest is dropped. */
 const MAX_OUTPUT_BYTES = 4_096
 
-/** How the agent reaches itself. */
+/** The address and TLS settings with which the agent calls its own HTTP API. */
 export interface WatchAccess {
   readonly address: string
   readonly tls?: ClientTls
 }
 
 /**
- * Returns how the agent reaches its own HTTP API.
+ * Returns how the agent calls its own HTTP API.
  *
- * @param http - "host:port" or "unix:///path" of what is open; likewise `https`. @returns undefined where nothing is
+ * @param http - the bound addresses, as "host:port" or "unix:///path"; likewise `https`
+ * @returns undefined if neither port is open
  */
 export function ownAccess(
   { http, https }: { readonly http: readonly string[]; readonly https: readonly string[] },
@@ -29,13 +30,13 @@ export function ownAccess(
 ): WatchAccess | undefined {
   if (http[0]?.startsWith(UNIX_PREFIX)) return { address: http[0] }
   if (http[0] !== undefined) return { address: `http://${reachable(http[0])}` }
-  // Nobody else can listen on our own port, and its certificate need not be for an address.
+  // Skip verification: only this process can listen on its own port, and the certificate may not cover this address.
   if (https[0] === undefined) return undefined
   const own = identity ? { certPem: identity.certPem, keyPem: identity.keyPem } : {}
   return { address: `https://${reachable(https[0])}`, tls: { ...own, verify: false } }
 }
 
-/** An address to call, made from one that may be the wildcard address. */
+/** Replaces a wildcard bind address with loopback. */
 function reachable(open: string): string {
   const at = parseHostPort(open, 0)
   if (!at) return open
@@ -43,7 +44,7 @@ function reachable(open: string): string {
 }
 
 interface Running {
-  /** What it was made from. */
+  /** The serialized configuration, used to detect changes. */
   readonly key: string
   stop(): Promise<void>
 }
@@ -58,7 +59,7 @@ interface Dependencies {
 export class Watches {
   readonly #dependencies: Dependencies
   #running: readonly Running[] = []
-  /** The last change; the next one waits for it. */
+  /** The most recent update. Updates are serialized. */
   #changed: Promise<void> = Promise.resolve()
   #stopped = false
 
@@ -66,13 +67,13 @@ export class Watches {
     this.#dependencies = dependencies
   }
 
-  /** Runs these and no others. */
+  /** Replaces the set of running watches. */
   replace(configs: readonly WatchConfig[]): Promise<void> {
     this.#changed = this.#changed.then(() => this.#replace(this.#stopped ? [] : configs))
     return this.#changed
   }
 
-  /** Ends all, for good. */
+  /** Stops all watches permanently. */
   stop(): Promise<void> {
     this.#stopped = true
     return this.replace([])
@@ -91,7 +92,7 @@ export class Watches {
       else kept.push(...left.splice(at, 1))
     }
     if (access === undefined && configs.length > 0) {
-      this.#dependencies.log.error('watches do not run: neither the HTTP nor the HTTPS port is open')
+      this.#dependencies.log.error('cannot run watches: neither the HTTP nor the HTTPS port is open')
     }
     await Promise.all(left.map((each) => each.stop()))
     this.#running = [...kept, ...begins.map((begin) => begin())]
@@ -114,7 +115,7 @@ export class Watches {
       const reason = await this.#handle(config, { text, index }, { signal, watch })
       if (reason !== undefined) warn(watchError('WATCH_HANDLER_FAILED', { reason }).message)
     }
-    const onRecovery = () => log.info('the watch goes on', { watch })
+    const onRecovery = () => log.info('watch recovered', { watch })
     const ended = runWatch(questionOf(config.parameters), {
       ...this.#dependencies,
       ask,

@@ -1,8 +1,8 @@
 /**
- * The probe that runs a program inside a container, through the HTTP API of Docker: on its Unix socket, or where the
- * variable DOCKER_HOST says.
+ * The Docker health check: runs a command in a container through the Docker Engine API, on its Unix socket or at
+ * DOCKER_HOST.
  *
- * Docker's API cannot end such a program: when the check's time is over, it goes on in its container.
+ * The API cannot kill an exec process, so a command that times out keeps running in its container.
  *
  * Source: the reference of the Docker Engine API, "Exec", and its format of streams.
  */
@@ -14,14 +14,14 @@ import { argsOf, statusOfExit } from './programs.ts'
 import { critical, cutOutput, MAX_OUTPUT_BYTES, outputBytesOf } from './results.ts'
 
 const DEFAULT_SOCKET = 'unix:///var/run/docker.sock'
-/** The version of the API where Docker does not say which it speaks; it has all that is asked here. */
+/** API version to use if Docker does not report one. It supports every request made here. */
 const OLDEST_API = '1.24'
-/** The largest JSON answer that is read. */
+/** Maximum size of a JSON response. */
 const MAX_ANSWER_BYTES = 65_536
-/** Each piece of output has a header: which stream it is of, three zeros, and its length in four bytes. */
+/** Each output frame has a header: the stream type, three zero bytes and a four-byte length. */
 const HEADER_BYTES = 8
 
-/** Runs the check's program in its container; the exit status counts as for a script. */
+/** Runs the check's command in its container. The exit status is interpreted as for a script check. */
 export const probeDocker: Probe = async (type, dependencies) => {
   const args = argsOf(type)
   const words = type.Shell === '' ? args : [type.Shell, '-c', args.join(' ')]
@@ -39,37 +39,40 @@ export const probeDocker: Probe = async (type, dependencies) => {
   })
 }
 
-/** What Docker said that keeps a program from being run; it becomes part of the check's output. */
+/** A Docker error that prevents the command from running. It becomes part of the check's output. */
 class DockerProblem extends Error {}
 
 class Docker {
   readonly #target: http.RequestOptions
   readonly #signal: AbortSignal
-  /** What all paths but the first begin with. */
+  /** The API version prefix for all requests after the first. */
   #path = ''
 
-  /** @throws DockerProblem for an address that is none */
+  /** @throws DockerProblem if the address is invalid */
   constructor(env: ProbeDependencies['env'], signal: AbortSignal) {
     this.#target = dockerTarget(env.DOCKER_HOST || DEFAULT_SOCKET)
     this.#signal = signal
   }
 
-  /** Runs a program to its end. @throws DockerProblem */
+  /** Runs a command to completion. @throws DockerProblem */
   async run(container: string, words: readonly string[]): Promise<{ code: number; printed: FirstBytes }> {
     this.#path = `/v${await this.#version()}`
     const command = { AttachStdout: true, AttachStderr: true, Cmd: words }
     const { Id } = await this.#json('POST', `/containers/${encodeURIComponent(container)}/exec`, command)
-    if (typeof Id !== 'string') throw new DockerProblem('its answer has no Id')
+    if (typeof Id !== 'string') throw new DockerProblem('the response has no Id')
     const path = `/exec/${encodeURIComponent(Id)}`
     const printed = new FirstBytes(MAX_OUTPUT_BYTES + 1)
     const pieces = new OutputPieces((piece) => printed.write(piece))
     await this.#ask('POST', `${path}/start`, { Detach: false, Tty: false }, (chunk) => pieces.take(chunk))
     const { ExitCode } = await this.#json('GET', `${path}/json`)
-    if (typeof ExitCode !== 'number') throw new DockerProblem('the program has not ended')
+    if (typeof ExitCode !== 'number') throw new DockerProblem('the command has not exited')
     return { code: ExitCode, printed }
   }
 
-  /** The newest version of the API that this Docker speaks. It refuses old ones, and an upgrade may come at any time. */
+  /**
+   * Returns the daemon's newest API version. It is not cached, because Docker rejects old versions and may be upgraded
+   * at any time.
+   */
   async #version(): Promise<string> {
     const headers = await this.#ask('GET', '/_ping', undefined, () => {})
     const version = headers['api-version']
@@ -81,15 +84,18 @@ class Docker {
     let length = 0
     await this.#ask(method, path, body, (chunk) => {
       length += chunk.length
-      if (length > MAX_ANSWER_BYTES) throw new DockerProblem('its answer is too long')
+      if (length > MAX_ANSWER_BYTES) throw new DockerProblem('the response is too large')
       chunks.push(chunk)
     })
     const json: unknown = parsed(Buffer.concat(chunks).toString('utf8'))
-    if (typeof json !== 'object' || json === null) throw new DockerProblem('its answer cannot be read')
+    if (typeof json !== 'object' || json === null) throw new DockerProblem('the response is not a JSON object')
     return { ...json }
   }
 
-  /** One request, whose answer is taken piece by piece. @returns its headers @throws DockerProblem with what Docker says */
+  /**
+   * Sends a request and streams the response body to `take`. @returns the response headers @throws DockerProblem with
+   * Docker's error message
+   */
   #ask(
     method: string,
     path: string,
@@ -107,7 +113,7 @@ class Docker {
         agent: false,
       })
       const fail = (error: unknown) => {
-        reject(codeOf(error) === 'ENOENT' ? new DockerProblem('there is no Docker on this machine') : error)
+        reject(codeOf(error) === 'ENOENT' ? new DockerProblem('the Docker socket does not exist on this host') : error)
         request.destroy()
       }
       request.on('error', fail)
@@ -133,11 +139,11 @@ class Docker {
   }
 }
 
-/** Docker's own words where it has some: `{"message": "No such container: x"}`. */
+/** Returns Docker's error message, if there is one: `{"message": "No such container: x"}`. */
 function refusalText(status: number, text: string): string {
   const json = parsed(text)
   const said = typeof json === 'object' && json !== null && 'message' in json ? json.message : undefined
-  return typeof said === 'string' ? said : `it answered with status ${status}`
+  return typeof said === 'string' ? said : `unexpected status ${status}`
 }
 
 function parsed(text: string): unknown {
@@ -157,11 +163,11 @@ function dockerTarget(address: string): http.RequestOptions {
   return target
 }
 
-/** Takes the stream of a program's output apart: pieces with a header each, cut anywhere. */
+/** Demultiplexes Docker's output stream into frame payloads. Chunks may be split at any byte. */
 export class OutputPieces {
   readonly #give: (piece: Buffer) => void
   #header = Buffer.alloc(0)
-  /** Bytes of the present piece that are still to come. */
+  /** Bytes remaining in the current frame. */
   #left = 0
 
   constructor(give: (piece: Buffer) => void) {

@@ -1,4 +1,6 @@
-/** The probe of an HTTP URL: 2xx passes, 429 warns, all else is critical. */
+/**
+ * The HTTP health check: 2xx is passing, 429 is warning, and anything else is critical.
+ */
 import http from 'node:http'
 import https from 'node:https'
 import { formatHostPort } from '#base'
@@ -10,7 +12,7 @@ import { critical, outputBytesOf, type ProbeResult } from './results.ts'
 
 const MAX_REDIRECTS = 10
 const USER_AGENT = 'Consul Health Check'
-/** Headers that Hanse sets itself. All others may hold a secret, and are for the first host alone. */
+/** Default headers. Any other header may contain a secret, and is sent only to the original host. */
 const OWN_HEADERS: Readonly<Record<string, string>> = { 'user-agent': USER_AGENT, accept: 'text/plain, text/*, */*' }
 const TIMED_OUT = 'context deadline exceeded'
 
@@ -28,7 +30,7 @@ interface HttpAnswer {
   readonly location: string | undefined
 }
 
-/** Requests the check's URL and judges the status. It follows redirects, unless the check says otherwise. */
+/** Requests the check's URL and evaluates the status code. Follows redirects unless the check disables them. */
 export const probeHttp: Probe = (type, dependencies) =>
   inTime(dependencies, probeTimeoutMs(type), (limit) => follow(type, dependencies, limit))
 
@@ -63,7 +65,7 @@ async function follow(type: AgentCheckType, dependencies: ProbeDependencies, lim
   }
 }
 
-/** Outputs are for everybody to read. */
+/** Redacts the password, because check output is widely readable. */
 function withoutPassword(url: URL): string {
   const shown = new URL(url)
   if (shown.password !== '') shown.password = 'xxxxx'
@@ -80,8 +82,8 @@ function headersOf(type: AgentCheckType): Record<string, string | string[]> {
 }
 
 /**
- * Makes the next request as browsers and Go do: 301 to 303 become a GET without a body. What the check says in headers
- * goes neither to another host nor to the same one in the clear.
+ * Builds the redirected request as browsers and Go do: 301 to 303 become a GET without a body. The check's headers are
+ * dropped for another host, and on a downgrade to plaintext.
  */
 function redirected({ method, url, headers, body }: HttpQuestion, code: number, next: URL): HttpQuestion {
   const keep = code === 307 || code === 308

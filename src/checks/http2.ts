@@ -1,5 +1,5 @@
 /**
- * Probes over HTTP/2: a gRPC service asked by the standard health protocol, and a server asked to answer a PING.
+ * Health checks over HTTP/2: the standard gRPC health check, and an HTTP/2 PING.
  *
  * Source: the gRPC specifications "gRPC over HTTP2" and "GRPC Health Checking Protocol"; RFC 9113, section 6.7.
  */
@@ -11,12 +11,12 @@ import { type AgentCheckType, GRPC_HEALTH_CHECK, GRPC_SERVING, GrpcHealthReply, 
 import { dialReason, inTime, type Probe, type ProbeDependencies, probeTimeoutMs, tlsOptions } from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
-/** The largest answer that is read; a real one has a few bytes. */
+/** Maximum response size. A real response has only a few bytes. */
 const MAX_REPLY_BYTES = 16_384
-/** Each message has a prefix: whether it is compressed, and its length in four bytes. */
+/** Each gRPC message has a prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5
 
-/** Names of the gRPC statuses that a health check may get. */
+/** Names of the gRPC status codes that a health check may receive. */
 const STATUS_NAMES: Readonly<Record<string, string>> = {
   5: 'NotFound',
   7: 'PermissionDenied',
@@ -25,7 +25,7 @@ const STATUS_NAMES: Readonly<Record<string, string>> = {
   16: 'Unauthenticated',
 }
 
-/** Passes when the server at `host:port`, or its service in `host:port/service`, says that it is serving. */
+/** Passes if the server at `host:port`, or the service at `host:port/service`, reports SERVING. */
 export const probeGrpc: Probe = (type, dependencies) => {
   const [address = '', ...rest] = type.GRPC.split('/')
   const ask = async (session: ClientHttp2Session) => {
@@ -36,7 +36,7 @@ export const probeGrpc: Probe = (type, dependencies) => {
   return overHttp2(type, { address, secure: type.GRPCUseTLS }, dependencies, ask)
 }
 
-/** Passes when the server answers a PING frame; TLS is used unless the check turns it off. */
+/** Passes if the server acknowledges a PING frame. Uses TLS unless the check disables it. */
 export const probeH2Ping: Probe = (type, dependencies) => {
   const ping = (session: ClientHttp2Session) =>
     new Promise<ProbeResult>((resolve) => {
@@ -60,7 +60,7 @@ async function overHttp2(
   const target = parseHostPort(address)
   if (!target) return critical(`dial tcp: address ${address}: missing port in address`)
   const url = `${secure ? 'https' : 'http'}://${address}`
-  // HTTP/2 would throw, and leave behind a connection whose errors nobody hears: that ends the process.
+  // Node's HTTP/2 client would throw and leave a socket without an error handler, which would crash the process.
   if (!URL.canParse(url)) return critical(`dial tcp: address ${address}: invalid host name`)
   return inTime(dependencies, probeTimeoutMs(type), (limit) => {
     const socket = secure ? secureSocket(type, target, dependencies) : connect(target)
@@ -73,7 +73,7 @@ async function overHttp2(
       session.on('close', () => resolve(critical(`dial tcp ${address}: EOF`)))
       session.on('connect', () => {
         if (socket instanceof tls.TLSSocket && socket.alpnProtocol !== 'h2') {
-          resolve(critical(`dial tcp ${address}: the server does not speak HTTP/2`))
+          resolve(critical(`dial tcp ${address}: the server does not support HTTP/2`))
         } else ask(session).then(resolve, (error: unknown) => resolve(critical(`${address}: ${messageOf(error)}`)))
       })
     }).finally(() => session.destroy())
@@ -84,7 +84,10 @@ function secureSocket(type: AgentCheckType, target: HostPort, { identity }: Prob
   return tls.connect({ ...target, ...tlsOptions(type, target.host, identity), ALPNProtocols: ['h2'] })
 }
 
-/** @returns what keeps it from being healthy; undefined where nothing does. Rejects where there is no answer. */
+/**
+ * Calls the gRPC health service, and rejects if there is no response. @returns why the service is unhealthy, or
+ * undefined if it is healthy
+ */
 function askHealth(session: ClientHttp2Session, service: string): Promise<string | undefined> {
   const stream = session.request({
     ':method': 'POST',
@@ -97,7 +100,7 @@ function askHealth(session: ClientHttp2Session, service: string): Promise<string
     const chunks: Buffer[] = []
     let length = 0
     let facts: IncomingHttpHeaders = {}
-    // An answer without a message has its status among the first headers.
+    // A trailers-only response has its status in the initial headers.
     for (const event of ['response', 'trailers'] as const) {
       stream.on(event, (headers: IncomingHttpHeaders) => {
         facts = { ...facts, ...headers }
@@ -105,7 +108,7 @@ function askHealth(session: ClientHttp2Session, service: string): Promise<string
     }
     stream.on('data', (chunk: Buffer) => {
       length += chunk.length
-      if (length > MAX_REPLY_BYTES) stream.destroy(new Error('the answer is too long'))
+      if (length > MAX_REPLY_BYTES) stream.destroy(new Error('the response is too large'))
       else chunks.push(chunk)
     })
     stream.on('error', reject)
@@ -120,13 +123,13 @@ function framed(message: Buffer): Buffer {
   return Buffer.concat([prefix, message])
 }
 
-/** Returns what an answer says is wrong with the service; undefined where nothing is. Pure. */
+/** Returns the problem that a gRPC health response reports, or undefined if the service is healthy. No I/O. */
 export function healthProblem(headers: IncomingHttpHeaders, body: Buffer): string | undefined {
   const status = headers['grpc-status']
-  if (status === undefined) return `no gRPC answer, HTTP status ${headers[':status'] ?? 'unknown'}`
+  if (status === undefined) return `not a gRPC response, HTTP status ${headers[':status'] ?? 'unknown'}`
   if (status !== '0') return `rpc error: code = ${STATUS_NAMES[String(status)] ?? String(status).slice(0, 10)}`
   if (body.length < PREFIX_BYTES || body[0] !== 0 || body.readUInt32BE(1) !== body.length - PREFIX_BYTES) {
-    return 'the answer cannot be read'
+    return 'malformed gRPC response'
   }
   try {
     const serving = GrpcHealthReply.decode(body.subarray(PREFIX_BYTES)).status === GRPC_SERVING

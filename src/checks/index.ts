@@ -1,6 +1,6 @@
 /**
- * checks/: the probes of health checks. Each asks a service, a program or a container once, and says what it found in the
- * words of Consul's programs.
+ * checks/: the health check probes. Each probes a service, script or container once, and words its output as Consul
+ * does.
  */
 export { type CheckKind, isProbed, kindOf, PROBES, type ProbedKind } from './kinds.ts'
 export type { ProbeDependencies } from './probe.ts'

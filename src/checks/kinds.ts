@@ -1,5 +1,5 @@
 /**
- * The kinds of checks, and how a definition says which it is.
+ * The health check types, and how a definition's type is determined.
  */
 import type { AgentCheckType } from '#codec'
 import { probeDocker } from './docker.ts'
@@ -10,7 +10,7 @@ import { argsOf, probeOsService, probeScript } from './programs.ts'
 import { probeTcp } from './tcp.ts'
 import { probeUdp } from './udp.ts'
 
-/** Kinds that the agent probes at an interval. The names are those that the catalog shows. */
+/** The types that the agent probes periodically, by their names in the catalog. */
 export const PROBES = {
   http: probeHttp,
   tcp: probeTcp,
@@ -22,17 +22,17 @@ export const PROBES = {
   os_service: probeOsService,
 } as const satisfies Readonly<Record<string, Probe>>
 
-/** A kind of check that the agent runs by itself at an interval. */
+/** A check type that the agent probes periodically. */
 export type ProbedKind = keyof typeof PROBES
-/** Any kind of check. A TTL check is told its state by the service, and an alias follows the state of other checks. */
+/** Any check type. A TTL check is updated by the application, and an alias check mirrors other checks. */
 export type CheckKind = ProbedKind | 'ttl' | 'alias'
 
-/** Says whether the agent runs a check of this kind by itself, so that it needs an interval. */
+/** Whether the agent probes checks of this type, which therefore need an interval. */
 export function isProbed(kind: CheckKind): kind is ProbedKind {
   return kind !== 'ttl' && kind !== 'alias'
 }
 
-/** What a definition asks for; where it names several things, the first in this order. */
+/** Returns a definition's check type. If it sets several, the first in this order wins. */
 export function kindOf(type: AgentCheckType): CheckKind {
   if (type.HTTP !== '') return 'http'
   if (type.TCP !== '') return 'tcp'

@@ -1,4 +1,7 @@
-/** For tests of probes: what a probe is given, a check, a certificate, and servers that end with their test. */
+/**
+ * Test fixture for probes: default dependencies, check definitions, a certificate, and servers that close with their
+ * test.
+ */
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 import { systemClock } from '#base'
@@ -23,7 +26,7 @@ export function asked(
   return probe(check(given), dependencies(more))
 }
 
-/** "127.0.0.1:port" of a server that ends with its test, with all its connections. */
+/** Starts a server that closes, with all its connections, when the test ends. @returns "127.0.0.1:port" */
 export async function listening<S extends Server>(context: TestContext, server: S): Promise<string> {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const sockets = new Set<Socket>()
@@ -35,7 +38,7 @@ export async function listening<S extends Server>(context: TestContext, server: 
   return `127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-/** A certificate for "web.test" with the CA that made it. */
+/** Creates a certificate for "web.test" and its CA. */
 export function identity(): PemPair & { readonly caPem: string } {
   const environment = {}
   const ca = createCertificateAuthority({ days: 2, domain: 'consul' }, environment)

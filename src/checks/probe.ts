@@ -1,8 +1,7 @@
 /**
- * What every probe is given, and what they share: their time, and how a target is reached over TLS.
+ * The probe interface, and the timeout and TLS helpers that all probes share.
  *
- * A probe never throws, ends within its time, keeps a bounded part of what was answered, and leaves neither socket nor
- * process.
+ * A probe never throws, finishes within its timeout, bounds its output, and leaks no socket or process.
  */
 import { isIP } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
@@ -11,39 +10,39 @@ import type { AgentCheckType } from '#codec'
 import { secureContextOf, type TlsIdentity } from '#net'
 import { NS_PER_MS, type ProbeResult } from './results.ts'
 
-/** The time limit of probes over the network, unless the check names one. */
+/** Default timeout of network probes. */
 export const DEFAULT_TIMEOUT_MS = 10_000
-/** The time limit of probes that run a program, unless the check names one. */
+/** Default timeout of probes that run a command. */
 export const PROGRAM_TIMEOUT_MS = 30_000
 
-/** The longest time limit that a check can name: a probe that hangs takes a place from others. */
+/** Maximum timeout that a check can set, because a hanging probe occupies a concurrency slot. */
 export const MAX_TIMEOUT_MS = 600_000
 
-/** What a probe works with: the clock, the signal that ends it, limits, and the agent's own identity. */
+/** A probe's dependencies: the clock, its abort signal, limits, and the agent's TLS identity. */
 export interface ProbeDependencies {
   readonly clock: Clock
-  /** Puts a line into the log that names the check. */
+  /** Logs a warning that includes the check's ID. */
   readonly warn: (message: string, fields: LogFields) => void
   /** Aborted when the check is removed. */
   readonly signal: AbortSignal
   /** See outputBytesOf(). */
   readonly maxOutputBytes: number
-  /** What the agent shows and trusts where TLS is spoken, with `enable_agent_tls_for_checks`. */
+  /** The agent's client certificate and CA, if `enable_agent_tls_for_checks` is set. */
   readonly identity?: TlsIdentity | undefined
-  /** Environment variables for programs; they also say where Docker and `systemctl` are. */
+  /** Environment variables for commands. They also locate Docker and `systemctl`. */
   readonly env: Readonly<Record<string, string | undefined>>
 }
 
-/** Looks at a check's target once. It resolves with a critical result where others would throw. */
+/** Probes a check's target once. Errors resolve to a critical result instead of being thrown. */
 export type Probe = (type: AgentCheckType, dependencies: ProbeDependencies) => Promise<ProbeResult>
 
-/** Returns the time limit of a check: its own, or else the default, which is never longer than its interval. */
+/** Returns a check's own timeout, or otherwise the default, capped at the check's interval. */
 export function probeTimeoutMs(type: AgentCheckType, defaultMs = DEFAULT_TIMEOUT_MS): number {
   if (type.Timeout > 0) return Math.min(MAX_TIMEOUT_MS, Math.ceil(type.Timeout / NS_PER_MS))
   return Math.min(defaultMs, Math.max(type.Interval / NS_PER_MS, 1_000))
 }
 
-/** Does the work with a signal that is aborted when the check's time is over, or the check removed. */
+/** Runs `work` with a signal that is aborted on timeout or when the check is removed. */
 export async function inTime<T>(
   { clock, signal }: Pick<ProbeDependencies, 'clock' | 'signal'>,
   timeoutMs: number,
@@ -62,13 +61,13 @@ export async function inTime<T>(
   }
 }
 
-/** The reason of a failed connection, as Go's programs word it. */
+/** Formats a connection error in Go's wording. */
 export function dialReason(address: string, error: unknown): string {
   if (codeOf(error) === 'ECONNREFUSED') return `dial tcp ${address}: connect: connection refused`
   return `dial tcp ${address}: ${messageOf(error) || codeOf(error)}`
 }
 
-/** TLS options of a check's connection, as `tls.connect()` and `https.request()` take them. */
+/** TLS options of a check's connection, for `tls.connect()` and `https.request()`. */
 export interface CheckTls extends SecureContextOptions {
   readonly rejectUnauthorized: boolean
   readonly servername?: string

@@ -1,33 +1,35 @@
 /**
- * Probes that run a program on this machine: the user's own (a script), or systemd's for one of its services.
+ * Health checks that run a command on this host: script checks, and `systemctl` for OS service checks.
  *
- * A program is killed with all that it started when its time is over. The log says so, and also when something else killed it.
+ * On timeout, the command and all its descendants are killed. That is logged, as is a kill by another process.
  */
 import { FirstBytes, type ProgramEnd, runProgram } from '#base'
 import type { AgentCheckType } from '#codec'
 import { inTime, PROGRAM_TIMEOUT_MS, type Probe, type ProbeDependencies, probeTimeoutMs } from './probe.ts'
 import { critical, cutOutput, MAX_OUTPUT_BYTES, outputBytesOf, type ProbeResult } from './results.ts'
 
-/** Variables that hold secrets of the agent or of who started it; a program of a check has no use for them. */
+/** Environment variables with secrets of the agent or its user, which are not passed to check commands. */
 const SECRET_VARIABLE = /^(?:CONSUL|HANSE)_.*(?:TOKEN|AUTH|SECRET|KEY|PASSWORD)/i
 
-/** The program of a check and its arguments; `ScriptArgs` is the old name. */
+/** Returns a check's command and arguments. `ScriptArgs` is the legacy name. */
 export function argsOf({ Args, ScriptArgs }: AgentCheckType): readonly string[] {
   return Args !== null && Args.length > 0 ? Args : (ScriptArgs ?? [])
 }
 
-/** Exit status 0 passes, 1 warns, all else is critical, as for plugins of Nagios. */
+/**
+ * Runs a script check. As for Nagios plugins, exit status 0 is passing, 1 is warning, and anything else is critical.
+ */
 export const probeScript: Probe = async (type, dependencies) => {
   const words = argsOf(type)
   const { end, output, timedOutMs } = await run(words, type, dependencies)
   if (timedOutMs !== undefined) {
-    dependencies.warn('the program of a check was killed, its time was over', { timeoutMs: timedOutMs })
+    dependencies.warn('script check timed out and was killed', { timeoutMs: timedOutMs })
     return critical(withOutput(`Timed out (${timedOutMs} ms) running check`, output))
   }
   if (end.kind === 'failure') return critical(`Cannot run ${JSON.stringify(words[0])}: ${end.reason}`)
   if (end.kind === 'exit') return { status: statusOfExit(end.code), output }
-  dependencies.warn('the program of a check was killed by somebody else', { signal: end.signal })
-  return critical(withOutput(`The program was killed by ${end.signal}`, output))
+  dependencies.warn('script check was killed by another process', { signal: end.signal })
+  return critical(withOutput(`The command was killed by ${end.signal}`, output))
 }
 
 export function statusOfExit(code: number): ProbeResult['status'] {
@@ -38,15 +40,15 @@ function withOutput(what: string, output: string): string {
   return output === '' ? what : `${what}: ${output}`
 }
 
-/** Passes when systemd says that the service runs; warns where systemd does not answer. */
+/** Passes if systemd reports the service as running, and warns if systemd does not respond. */
 export const probeOsService: Probe = async (type, dependencies) => {
   const name = type.OSService
   const words = ['systemctl', 'show', '--property=LoadState,ActiveState', '--', name]
   const { end, output, timedOutMs } = await run(words, type, dependencies)
   const state = /^ActiveState=(.+)$/m.exec(output)?.[1]
   if (timedOutMs !== undefined || end.kind !== 'exit' || end.code !== 0 || state === undefined) {
-    const reason = end.kind === 'failure' ? end.reason : output || 'it did not answer'
-    return { status: 'warning', output: `Cannot ask systemd for the service "${name}": ${reason}` }
+    const reason = end.kind === 'failure' ? end.reason : output || 'no response'
+    return { status: 'warning', output: `Failed to query systemd for the service "${name}": ${reason}` }
   }
   if (/^LoadState=not-found$/m.test(output)) return critical(`The service "${name}" does not exist`)
   const runs = state === 'active' || state === 'reloading'
@@ -56,7 +58,7 @@ export const probeOsService: Probe = async (type, dependencies) => {
 interface Ran {
   readonly end: ProgramEnd
   readonly output: string
-  /** The time limit, where the program exceeded it. */
+  /** The timeout, if the command exceeded it. */
   readonly timedOutMs: number | undefined
 }
 

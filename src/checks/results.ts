@@ -1,15 +1,15 @@
 /**
- * What a check found: a status and a text of bounded length. Pure.
+ * The result of a health check, and the limits on its output. No I/O.
  */
 import type { AgentCheckType } from '#codec'
 
-/** What one run of a probe found. The output is shown to everybody who may read the check. */
+/** The result of one probe. The output is visible to everyone who may read the check. */
 export interface ProbeResult {
   readonly status: 'passing' | 'warning' | 'critical'
   readonly output: string
 }
 
-/** Says whether a text is a status that a check can have. */
+/** Whether a string is a valid check status. */
 export function isStatus(text: string): text is ProbeResult['status'] {
   return text === 'passing' || text === 'warning' || text === 'critical'
 }
@@ -17,15 +17,15 @@ export function isStatus(text: string): text is ProbeResult['status'] {
 export const critical = (output: string): ProbeResult => ({ status: 'critical', output })
 
 export const NS_PER_MS = 1e6
-/** Longer delays wrap around in the timers of the runtime. */
+/** Longer delays overflow Node's timers. */
 export const MAX_TIMER_MS = 2 ** 31 - 1
-/** Most of an output that is kept, unless the configuration says otherwise. */
+/** Default limit on stored output. */
 export const DEFAULT_OUTPUT_BYTES = 4_096
-/** What a configuration may ask for at most: the state of a check goes into the catalog whole. */
+/** Upper bound for the configured limit, because the whole output is stored in the catalog. */
 export const MAX_OUTPUT_BYTES = 32_768
 
 /**
- * How many bytes of a check's output are kept: as many as it asks for, but never more than its agent keeps of any check.
+ * Returns a check's output limit: its own setting, capped by the agent's limit.
  *
  * @param agentBytes - `check_output_max_size`
  */
@@ -35,9 +35,9 @@ export function outputBytesOf(type: AgentCheckType, agentBytes: number): number 
 }
 
 /**
- * The first `maxBytes` of a text; where some was left out, it says how much. No character is cut in two.
+ * Truncates text to `maxBytes` at a character boundary, and appends a note if anything was cut.
  *
- * @param totalBytes - the length of the text before an earlier cut
+ * @param totalBytes - the original length, if the text was already truncated
  */
 export function cutOutput(text: string, maxBytes: number, totalBytes = 0): string {
   const bytes = Buffer.from(text)

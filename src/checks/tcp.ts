@@ -1,11 +1,13 @@
-/** The probe of a TCP port: it passes when the port takes a connection, with TLS where the check asks for it. */
+/**
+ * The TCP health check: passes if the port accepts a connection, including a TLS handshake if the check requires one.
+ */
 import { connect } from 'node:net'
 import tls from 'node:tls'
 import { parseHostPort } from '#base'
 import { dialReason, inTime, type Probe, probeTimeoutMs, tlsOptions } from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
-/** Connects to the check's port and closes the connection at once. */
+/** Connects to the check's port and immediately closes the connection. */
 export const probeTcp: Probe = (type, dependencies) => {
   const target = parseHostPort(type.TCP)
   if (!target) return Promise.resolve(critical(`dial tcp: address ${type.TCP}: missing port in address`))

@@ -64,9 +64,9 @@ export class AgentApi {
     }
   }
 
-  async #framed<T>(doing: string, ask: () => Promise<T>): Promise<T> {
+  async #framed<T>(doing: string, request: () => Promise<T>): Promise<T> {
     try {
-      return await ask()
+      return await request()
     } catch (error) {
       throw this.#failure(doing, error)
     }

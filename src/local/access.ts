@@ -1,10 +1,10 @@
 /**
- * Access control of a local federation: who may do what, as an operator would set it up with the guide's commands.
+ * Sets up ACLs for a local federation, as an operator would with the commands in the guide.
  *
- * Everything is denied by default. Every program has a token of its own that can do no more than its work, in a file that
- * only its owner reads. A secondary makes its tokens with the replication token of the federation secret: it is given
- * nothing else. All of it can be done again: what is there already is left alone, so that a start that was cut off goes on.
- * After a first start that was complete, only a token whose file is gone is made, so that what was revoked stays revoked.
+ * The default policy is deny. Each process has its own least-privilege token, in a file that only its owner can read. A
+ * secondary creates its tokens using only the replication token from the federation secret. Every step is idempotent,
+ * so an interrupted start can resume. After a complete first start, a token is recreated only if its file is missing,
+ * so that revoked tokens stay revoked.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { codeOf, systemRandom, uuid } from '#base'
@@ -13,11 +13,11 @@ import { filesOf } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import type { DatacenterPlan } from './plan.ts'
 
-/** Whose token it is; also the name of its file, `<owner>.token`. */
+/** The process that uses a token. Also the name of its file, `<owner>.token`. */
 export type TokenOwner = 'bootstrap' | 'replication' | 'mesh-gateway' | 'demo-service' | 'dns'
 type MadeOwner = Exclude<TokenOwner, 'bootstrap'>
 
-/** What a secondary needs of the primary, as docs/operating/access-control.md says. */
+/** The permissions that a secondary needs in the primary; see docs/operating/access-control.md. */
 const REPLICATION_RULES = `acl = "write"
 operator = "write"
 agent_prefix "" { policy = "read" }
@@ -34,7 +34,7 @@ const NOT_FOUND = /ACL not found/
 const GRANTS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies']
 const ALREADY_BOOTSTRAPPED = /bootstrap no longer allowed/
 
-/** The SecretID in the file of `owner`; undefined when there is none yet. */
+/** Returns the SecretID from the token file of `owner`, or undefined if there is no file yet. */
 export function readToken(plan: DatacenterPlan, owner: TokenOwner): string | undefined {
   try {
     return readFileSync(filesOf(plan).token(owner), 'utf8').trim()
@@ -44,7 +44,10 @@ export function readToken(plan: DatacenterPlan, owner: TokenOwner): string | und
   }
 }
 
-/** The secret of a token, kept before the server hears of it, so that a token that was made is never lost. */
+/**
+ * Returns a token's secret. A new secret is saved before it is sent to the server, so that a created token is never
+ * lost.
+ */
 function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
   const held = readToken(plan, owner)
   if (held !== undefined && held !== '') return held
@@ -53,7 +56,9 @@ function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
   return secret
 }
 
-/** Makes something, unless it is there already. @throws UP_REFUSED without the body, which may hold a secret */
+/**
+ * Creates an object unless it already exists. @throws UP_REFUSED, without the request body, which may contain a secret
+ */
 async function make(client: HttpClient, path: string, body: object, there: RegExp): Promise<void> {
   const answer = await client.request('PUT', path, { body })
   const text = answer.body.toString('utf8')
@@ -63,9 +68,9 @@ async function make(client: HttpClient, path: string, body: object, there: RegEx
 }
 
 /**
- * The first token, of all rights; its SecretID is in the file of 'bootstrap'.
+ * Bootstraps ACLs and stores the management token's SecretID in the 'bootstrap' token file.
  *
- * @param client - of the primary, without a token
+ * @param client - a client for the primary, without a token
  * @returns the SecretID
  */
 export async function bootstrap(client: HttpClient, primary: DatacenterPlan): Promise<string> {
@@ -74,15 +79,15 @@ export async function bootstrap(client: HttpClient, primary: DatacenterPlan): Pr
   return secret
 }
 
-/** The tokens of a datacenter but for the first. Its server answers DNS with one of them. */
+/** Lists a datacenter's tokens, other than the bootstrap token. The server uses the `dns` token for DNS queries. */
 export function ownersIn({ primary }: DatacenterPlan): readonly MadeOwner[] {
   return [...(primary ? (['replication'] as const) : []), 'mesh-gateway', 'demo-service', 'dns']
 }
 
 /**
- * Makes a token, and the policy that it needs. It is good in all datacenters: a sidecar asks others whom it calls.
+ * Creates a token and its policy. The token is global, because a sidecar queries other datacenters for its upstreams.
  *
- * @param client - of the datacenter, with a token that may write ACLs
+ * @param client - a client for the datacenter, with a token that has acl:write
  */
 export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner: MadeOwner): Promise<void> {
   const { name } = plan
@@ -102,39 +107,41 @@ export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner:
   await make(client, '/v1/acl/token', { SecretID: secretOf(plan, owner), ...token }, EXISTS)
 }
 
-/** DNS queries carry no token: the server answers them with this one. @param client - with the bootstrap token */
+/**
+ * Sets the server's DNS token, because DNS queries carry no token. @param client - a client with the bootstrap token
+ */
 export async function answerDns(client: HttpClient, plan: DatacenterPlan): Promise<void> {
   await client.expect('PUT', '/v1/agent/token/dns', { body: { Token: readToken(plan, 'dns') } })
 }
 
 /**
- * How a token was revoked; undefined while it has rights.
+ * Returns how a token was revoked, or undefined if it still has permissions.
  *
- * @param client - with that token
- * @throws where the server cannot tell
+ * @param client - a client that uses the token
+ * @throws if the server cannot resolve the token
  */
 export async function revocationOf(client: HttpClient): Promise<string | undefined> {
   const answer = await client.request('GET', '/v1/acl/token/self')
   const text = answer.body.toString('utf8')
-  if (answer.status === 403 && NOT_FOUND.test(text)) return 'it was deleted'
-  if (answer.status !== 200) throw new Error(`answered ${answer.status}: ${text.trim()}`)
+  if (answer.status === 403 && NOT_FOUND.test(text)) return 'the token was deleted'
+  if (answer.status !== 200) throw new Error(`unexpected status ${answer.status}: ${text.trim()}`)
   const token: Readonly<Record<string, unknown>> = JSON.parse(text)
   const granting = GRANTS.map((key) => token[key]).some((links) => Array.isArray(links) && links.length > 0)
-  return granting ? undefined : 'it has no rights left'
+  return granting ? undefined : 'the token has no permissions left'
 }
 
-/** What fails without a token, and how the user gets it to work again. */
+/** Describes what fails without a token, and how to recover. */
 export function lossOf(owner: TokenOwner): { readonly effect: string; readonly remedy: string } {
   const effect = {
     bootstrap: 'the federation cannot be started without it',
-    replication: 'secondaries copy nothing from the primary unless you gave them another',
+    replication: 'secondaries cannot replicate from the primary unless you set another token',
     'mesh-gateway': 'the mesh gateway cannot run without it',
     'demo-service': 'the demo service cannot be registered without it',
-    dns: 'DNS finds nothing unless you gave the server another',
+    dns: 'DNS queries return nothing unless you set another token on the server',
   }[owner]
   const remedy =
     owner === 'bootstrap'
-      ? 'write the SecretID of another token with the policy global-management into that file'
-      : 'remove that file, and the next start makes a token with a new secret'
+      ? 'write the SecretID of another token with the global-management policy to that file'
+      : 'delete that file, and the next start will create a token with a new secret'
   return { effect, remedy }
 }

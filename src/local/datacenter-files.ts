@@ -1,7 +1,7 @@
 /**
- * The files of one datacenter: certificates and the configuration of its server, as an operator would write them.
+ * Generates one datacenter's files, as an operator would write them: certificates and server configuration.
  *
- * A secondary gets nothing but the federation secret of the primary.
+ * A secondary is set up using only the primary's federation secret.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
@@ -18,13 +18,13 @@ import { type DatacenterPlan, type Safeguards, type ServerPlan, serversOf } from
 
 const CA_DAYS = 1825
 const CERTIFICATE_DAYS = 365
-/** A certificate that ends sooner than this is made anew when the federation is resumed. */
+/** On resume, a certificate that expires within this time is reissued. */
 const RENEWAL_DAYS = 90
 const DAY_MS = 86_400_000
 const DOMAIN = 'consul'
 const environment = { clock: systemClock, random: systemRandom }
 
-/** Paths of what a datacenter's directory holds. */
+/** Returns the paths of the files in a datacenter's directory. */
 export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
   return {
     caCert: join(directory, 'ca.pem'),
@@ -32,9 +32,12 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
     cert: join(directory, 'server.pem'),
     key: join(directory, 'server-key.pem'),
     secret: join(directory, 'federation-secret.yaml'),
-    /** Exists while the verification denies a call: a later start that finds it removes the intention. */
+    /**
+     * Exists while the verification's deny intention is in place. A later start that finds this file removes the
+     * intention.
+     */
     denial: join(directory, 'denied-by-verification'),
-    /** Exists once the tokens, policies and config entries of the first start are made. */
+    /** Exists once the first start has created its tokens, policies and config entries. */
     seeded: join(directory, 'seeded'),
     log: (process: string) => join(directory, `${process}.log`),
     server: (position: number) => {
@@ -45,30 +48,33 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
         name,
       }
     },
-    /** Holds the SecretID of a token. */
+    /** Contains a token's SecretID. */
     token: (owner: string) => join(directory, `${owner}.token`),
   }
 }
 
-/** `HANSE_ETCD` is its path, where it is not in PATH. */
+/** Returns the etcd binary: `HANSE_ETCD` if set, otherwise `etcd` in PATH. */
 export function etcdBinary(env: Readonly<Record<string, string | undefined>>): string {
   return env['HANSE_ETCD'] || 'etcd'
 }
 
 const writeSecret = (path: string, text: string) => writeFileSync(path, text, { mode: 0o600 })
 
-/** What a datacenter is made of: its own in the primary, from the federation secret in a secondary. */
+/**
+ * The secrets and settings for setting up a datacenter. They are generated in the primary, and come from the federation
+ * secret in a secondary.
+ */
 export interface DatacenterMaterial {
   readonly ca: PemPair
   readonly gossipKey: string | undefined
   readonly primaryDatacenter: string
   readonly primaryGateways: readonly string[]
-  /** Whether there is access control, and in a secondary the token it copies ACLs with. */
+  /** Whether ACLs are enabled. A secondary then also has a `replicationToken`. */
   readonly acls: boolean
   readonly replicationToken: string | undefined
 }
 
-/** Makes the CA and the gossip key of a new primary. */
+/** Generates the CA and the gossip key of a new primary. */
 export function newPrimaryMaterial(name: string, { acls, gossipEncryption }: Safeguards): DatacenterMaterial {
   return {
     ca: createCertificateAuthority({ days: CA_DAYS, domain: DOMAIN }, environment),
@@ -80,7 +86,7 @@ export function newPrimaryMaterial(name: string, { acls, gossipEncryption }: Saf
   }
 }
 
-/** Takes from the federation secret what a secondary is set up with. */
+/** Extracts a secondary's setup data from the federation secret. */
 export function secondaryMaterial(secret: FederationSecret): DatacenterMaterial {
   return {
     ca: { certPem: secret.caCert, keyPem: secret.caKey },
@@ -92,7 +98,7 @@ export function secondaryMaterial(secret: FederationSecret): DatacenterMaterial 
   }
 }
 
-/** Whether the datacenter was set up before: a resume keeps its files. */
+/** Whether the datacenter was set up by an earlier run, in which case its files are reused. */
 export function isSetUp(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
   const configs = serversOf(plan).map((_, position) => files.server(position).config)
@@ -123,7 +129,7 @@ function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
   writeSecret(files.key, certificate.keyPem)
 }
 
-/** Makes a new certificate for a datacenter that is resumed, where the old one ends soon or has ended. */
+/** Reissues a resumed datacenter's certificate if it has expired or expires soon. */
 export function renewCertificate(plan: DatacenterPlan): void {
   const { cert } = filesOf(plan)
   const [certificate] = certificatesFromPem(readFileSync(cert, 'utf8'), cert)
@@ -131,7 +137,7 @@ export function renewCertificate(plan: DatacenterPlan): void {
   if (endsMs - systemClock.wallMs() < RENEWAL_DAYS * DAY_MS) makeCertificate(plan, readCa(plan))
 }
 
-/** Writes certificates and configuration. */
+/** Writes the certificates and server configuration files. */
 export function setUp(plan: DatacenterPlan, material: DatacenterMaterial, etcd: string): void {
   const files = filesOf(plan)
   writeFileSync(files.caCert, material.ca.certPem, { mode: 0o644 })
@@ -143,12 +149,12 @@ export function setUp(plan: DatacenterPlan, material: DatacenterMaterial, etcd: 
   }
 }
 
-/** Changes values in the configuration of each server, and keeps whatever else its user wrote there. */
+/** Rewrites string values in each server's configuration file, preserving the user's other edits. */
 function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) => string): void {
   for (const position of serversOf(plan).keys()) {
     const { config } = filesOf(plan).server(position)
     const held = readFileSync(config, 'utf8')
-    // The text is changed, not parsed: what is wrong with a file is for the server to say, with its line.
+    // Edit the text without parsing it, so that the server reports any syntax error with its line number.
     const amended = held.replace(
       /"(\w+)"(\s*:\s*)("(?:[^"\\\n]|\\["\\])*")/g,
       (_, key: string, colon: string, value: string) => {
@@ -156,32 +162,35 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
       },
     )
     if (amended === held) continue
-    // The file holds the gossip key, so it must never be there in half.
+    // Write atomically, because the file contains the gossip key.
     writeSecret(`${config}.new`, amended)
     renameSync(`${config}.new`, config)
   }
 }
 
-/** Points the servers at the files of a directory that was moved, or is a copy. Paths elsewhere were chosen by the user. */
+/**
+ * Updates the paths in the server configurations after the directory was moved or copied. Paths outside it were chosen
+ * by the user and are unchanged.
+ */
 export function followDirectory(plan: DatacenterPlan, formerRoot: string, root: string): void {
   amendConfigs(plan, (_, value) => (value.startsWith(formerRoot + sep) ? root + value.slice(formerRoot.length) : value))
 }
 
-/** Gives the servers of a secondary the replication token that has taken the place of `former`. */
+/** Replaces the replication token `former` in a secondary's server configurations. */
 export function replaceReplicationToken(plan: DatacenterPlan, former: string, token: string): void {
   amendConfigs(plan, (key, value) => (key === 'replication' && value === former ? token : value))
 }
 
-/** A server, and its place among those of its datacenter. */
+/** A server and its position among the datacenter's servers. */
 export interface ServerPlace {
   readonly plan: DatacenterPlan
   readonly server: ServerPlan
   readonly position: number
-  /** The binary of etcd, for several servers. */
+  /** The etcd binary, used if there are several servers. */
   readonly etcd: string
 }
 
-/** The configuration file of one of the datacenter's servers, in Consul's keys. */
+/** Returns the configuration file of one server, using Consul's keys. */
 export function serverConfig(
   { plan, server, position, etcd }: ServerPlace,
   material: DatacenterMaterial,
@@ -215,7 +224,7 @@ export function serverConfig(
   }
 }
 
-/** What lets a server find the others, and keep the data with them. */
+/** Returns the join and etcd settings for a datacenter with several servers. */
 function severalServers(own: ServerPlan, all: readonly ServerPlan[], binary: string) {
   return {
     retry_join: all.filter(({ node }) => node !== own.node).map(({ ports }) => `127.0.0.1:${ports.serfLan}`),

@@ -1,5 +1,5 @@
 /**
- * The demo service of a datacenter: a real HTTP server that says where it runs. A process of its own.
+ * The demo service of a local datacenter: a standalone HTTP server that responds with its name and datacenter.
  *
  * Arguments: port, name, datacenter.
  */

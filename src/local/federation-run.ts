@@ -1,5 +1,5 @@
 /**
- * A running local federation: starts each datacenter's processes, waits for what must be true, stops all.
+ * Runs a local federation: starts each datacenter's processes, waits until they are ready, and stops them.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -41,20 +41,20 @@ import {
 import { HANSE, type LocalProcess, startProcess, withToken } from './processes.ts'
 import { isEmptied, markSeeded, seededAmong } from './seeding.ts'
 
-/** The pause before one of several servers that has ended is started again. */
+/** Delay before restarting a server that exited, in a datacenter with several servers. */
 const RESTART_MS = 1_000
-/** How long each step may take before it is given up. */
+/** Timeout of each startup step. */
 const STEP_TIMEOUT_MS = 60_000
 const POLL_MS = 25
 const DEMO = fileURLToPath(new URL('./demo-service.ts', import.meta.url))
 
-/** All datacenters stop together: there are no callers for whom connections would have to end well. */
+/** No draining is needed: all datacenters stop together, so no callers remain. */
 const BUILT_IN = ['proxy', '-drain-timeout=0s']
 const sidecarOf = (datacenter: string) => `hello-${datacenter}-sidecar-proxy`
 
 export interface RunOptions {
   readonly plan: LocalPlan
-  /** What children inherit. */
+  /** The environment that child processes inherit. */
   readonly env: Readonly<Record<string, string | undefined>>
   readonly progress: (line: string) => void
 }
@@ -64,9 +64,9 @@ export class FederationRun {
   readonly #processes: LocalProcess[] = []
   readonly #clients = new Map<string, HttpClient>()
   #managementToken: string | undefined
-  /** Processes that may end without ending everything. */
+  /** Processes whose exit does not stop the federation. */
   readonly #spared = new Set<LocalProcess>()
-  /** The datacenters whose first start was complete before this one. */
+  /** The datacenters that completed their first start in an earlier run. */
   readonly #seeded: ReadonlySet<DatacenterPlan>
   readonly #emptied: ReadonlySet<DatacenterPlan>
   #stopping = false
@@ -106,7 +106,10 @@ export class FederationRun {
     }
   }
 
-  /** Starts everything; resolves when every datacenter reads every other. @throws UP_PROCESS_ENDED, UP_REVOKED, UP_TIMEOUT */
+  /**
+   * Starts all processes and resolves once every datacenter can query every other. @throws UP_PROCESS_ENDED,
+   * UP_REVOKED, UP_TIMEOUT
+   */
   async start(): Promise<void> {
     const [primary, ...secondaries] = this.#options.plan.datacenters
     if (!primary) return
@@ -130,7 +133,7 @@ export class FederationRun {
         await this.#startDatacenter(plan)
       }),
     )
-    this.#options.progress('waiting until every datacenter reads every other through the mesh gateways')
+    this.#options.progress('waiting until every datacenter can query every other through the mesh gateways')
     await Promise.all(this.#options.plan.datacenters.map((plan) => this.#readsAll(plan)))
   }
 
@@ -140,19 +143,19 @@ export class FederationRun {
     await Promise.all(this.#processes.map((each) => each.stop()))
   }
 
-  /** Rejects when any process ends by itself, but for one of several servers: that is started again. */
+  /** Rejects when any process exits unexpectedly, except for one of several servers, which is restarted. */
   anyFailed(): Promise<never> {
     return Promise.race(this.#processes.filter((each) => !this.#spared.has(each)).map((each) => each.failed))
   }
 
-  /** Starts one of several servers again when it ends; the others do its work meanwhile. */
+  /** Starts one of several servers and restarts it whenever it exits. The other servers keep serving meanwhile. */
   #startOneOf(plan: DatacenterPlan, position: number): void {
     const { name, config } = filesOf(plan).server(position)
     const process = this.#start(plan, name, ['agent', '-config-file', config])
     this.#spared.add(process)
     process.failed.catch(async (error: unknown) => {
       if (this.#stopping) return
-      this.#options.progress(`${messageOf(error).split('\n')[0]}; starting it again`)
+      this.#options.progress(`${messageOf(error).split('\n')[0]}; restarting it`)
       await sleep(systemClock, RESTART_MS)
       this.#processes.splice(this.#processes.indexOf(process), 1)
       this.#spared.delete(process)
@@ -172,7 +175,7 @@ export class FederationRun {
     if (!plan.primary) markSeeded(plan)
   }
 
-  /** Waits until a server knows of a leader. */
+  /** Waits until a server reports a leader. */
   #answers(plan: DatacenterPlan, server: ServerPlan): Promise<void> {
     return this.#as(server, undefined, (client) =>
       this.#until(`${server.node} of ${plan.name}`, async () => {
@@ -182,7 +185,7 @@ export class FederationRun {
     )
   }
 
-  /** Makes the tokens: in the primary from nothing, in a secondary with no more than the federation secret. */
+  /** Creates the tokens: from scratch in the primary, and using only the federation secret in a secondary. */
   async #giveTokens(plan: DatacenterPlan): Promise<void> {
     const { name, primary } = plan
     const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readToken(plan, owner)
@@ -191,33 +194,33 @@ export class FederationRun {
         const { effect, remedy } = lossOf('bootstrap')
         throw localError('UP_REVOKED', {
           path: filesOf(plan).token('bootstrap'),
-          reason: `there is none, and ${effect}`,
+          reason: `the file is missing or empty, and ${effect}`,
           remedy,
         })
       }
       if (isDue('bootstrap')) {
         await this.#as(plan, undefined, (client) =>
-          this.#until(`the bootstrap of access control in ${name}`, () => bootstrap(client, plan)),
+          this.#until(`the ACL bootstrap in ${name}`, () => bootstrap(client, plan)),
         )
       }
       this.#managementToken = readToken(plan, 'bootstrap')
       for (const seeded of this.#seeded) await this.#nameRevoked(plan, seeded)
     }
     const due = ownersIn(plan).filter(isDue)
-    // The replication token of the federation secret may have been revoked since the first start.
+    // The federation secret's replication token may have been revoked since the first start.
     const token = primary || this.#seeded.has(plan) ? this.#managementToken : this.#replicationToken(plan)
     await this.#as(plan, token, (client) =>
       this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
     )
     if (due.includes('dns') || this.#emptied.has(plan))
-      await this.#until(`the token of DNS in ${name}`, () => answerDns(this.client(plan), plan))
-    this.#options.progress(`${name}: access denied by default, each program has a token of its own`)
+      await this.#until(`the DNS token in ${name}`, () => answerDns(this.client(plan), plan))
+    this.#options.progress(`${name}: ACLs deny by default, and each process has its own token`)
   }
 
   /**
-   * Says which tokens of a datacenter were revoked. The primary is asked, because the copy of a secondary may be old.
+   * Reports a datacenter's revoked tokens. Queries the primary, because a secondary's replica may be stale.
    *
-   * @throws UP_REVOKED for one that the start needs
+   * @throws UP_REVOKED if startup needs the revoked token
    */
   async #nameRevoked(primary: DatacenterPlan, plan: DatacenterPlan): Promise<void> {
     for (const owner of ['bootstrap', ...ownersIn(plan)] as const) {
@@ -230,13 +233,13 @@ export class FederationRun {
       const { effect, remedy } = lossOf(owner)
       const path = filesOf(plan).token(owner)
       const reason = `${how}, and ${effect}`
-      // Servers keep these two themselves, and may have been given others.
+      // Servers persist these two tokens themselves, and the user may have replaced them.
       if (owner !== 'replication' && owner !== 'dns') throw localError('UP_REVOKED', { path, reason, remedy })
       this.#options.progress(`WARNING: the token in "${path}": ${reason}\nhint: ${remedy}`)
     }
   }
 
-  /** Hands the federation secret over again where the primary has a new replication token. */
+  /** Re-imports the federation secret if the primary has a new replication token. */
   #followReplicationToken(plan: DatacenterPlan, primary: DatacenterPlan, manifest: string): void {
     if (!this.#options.plan.acls) return
     const [former, token] = [this.#replicationToken(plan), this.#replicationToken(primary)]
@@ -252,13 +255,13 @@ export class FederationRun {
 
   async #startDatacenter(plan: DatacenterPlan): Promise<void> {
     const { ports, name } = plan
-    // Before its registration: a check that fails is repeated only after ten seconds.
+    // Start the demo service before registering it, because a failed check is retried only after ten seconds.
     this.#startDemo(plan)
     await this.#startServer(plan)
     for (const [position, server] of gatewayServersOf(plan).entries()) this.#startGateway(plan, server, position)
     const http = `127.0.0.1:${ports.http}`
     const sidecar = [...this.#proxy(plan, 0, 0), '-proxy-id', sidecarOf(name), '-http-addr', http]
-    // The built-in one waits for its registration; Envoy is started for what is registered.
+    // The built-in sidecar waits for its registration, but Envoy can start only after it.
     if (!plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
     await this.#as(plan, readToken(plan, 'demo-service'), (client) =>
       this.#until(`the registration of hello-${name}`, () =>
@@ -283,10 +286,10 @@ export class FederationRun {
   }
 
   /**
-   * The command that starts a proxy, by the data plane that was chosen.
+   * Returns the command line that starts a proxy with the selected data plane.
    *
-   * @param server - the position of the server that it follows
-   * @param admin - the place of its admin port, where it is an Envoy
+   * @param server - index of the server that configures the proxy
+   * @param admin - index of its admin port, for Envoy
    */
   #proxy({ envoy }: DatacenterPlan, server: number, admin: number): readonly string[] {
     if (!envoy) return ['connect', ...BUILT_IN]
@@ -295,7 +298,7 @@ export class FederationRun {
     return ['connect', 'envoy', ...at, ...(binary ? ['-envoy-binary', binary] : [])]
   }
 
-  /** A service as its users would register it: with a sidecar, through which it calls that of the next datacenter. */
+  /** Returns the demo service's registration, with a sidecar whose upstream is the next datacenter's demo service. */
   #demoService(plan: DatacenterPlan): object {
     const { name, ports } = plan
     const { name: next } = calledFrom(this.#options.plan, plan)
@@ -311,7 +314,7 @@ export class FederationRun {
         SidecarService: {
           Port: ports.sidecar,
           Proxy: { Upstreams: [upstream] },
-          // The default is a look every ten seconds: too slow for somebody who waits for the first call.
+          // The default check interval of ten seconds would delay the first call too long.
           Checks: [
             { Name: 'Connect Sidecar Listening', TCP: `127.0.0.1:${ports.sidecar}`, Interval: '1s' },
             { Name: `Connect Sidecar Aliasing hello-${name}`, AliasService: `hello-${name}` },
@@ -326,7 +329,7 @@ export class FederationRun {
     if (found.length < instances) throw new Error(`no passing instance of "${service}" yet`)
   }
 
-  /** A process of Hanse, with the token of `owner` where there is access control. */
+  /** Starts a Hanse process, with the token of `owner` if ACLs are enabled. */
   #start(plan: DatacenterPlan, name: string, args: readonly string[], owner?: TokenOwner): LocalProcess {
     const file = owner === undefined || !this.#options.plan.acls ? undefined : filesOf(plan).token(owner)
     const env = withToken(this.#options.env, file)
@@ -348,12 +351,12 @@ export class FederationRun {
     args: readonly string[],
     env: Readonly<Record<string, string | undefined>>,
   ): LocalProcess {
-    // A start that was interrupted goes on in the background for a moment: nobody would stop what it starts.
+    // An interrupted startup continues briefly in the background, and nothing would stop the processes that it starts.
     if (this.#stopping) throw new Error('the federation is being stopped')
     return startProcess({ name: `${name} of ${plan.name}`, command, args, logFile: filesOf(plan).log(name), env })
   }
 
-  /** The secret as a secondary's operator gets it: a manifest in a file. */
+  /** Exports the federation secret to a manifest file, as a secondary's operator would receive it. */
   async #exportSecret(primary: DatacenterPlan): Promise<string> {
     const { secret } = filesOf(primary)
     const ca = readCa(primary)
@@ -378,7 +381,7 @@ export class FederationRun {
     return secondaryMaterial(parseFederationSecret(manifest, secret))
   }
 
-  /** Sends calls between datacenters through the mesh gateway of the caller's datacenter, unless somebody set it otherwise. */
+  /** Routes cross-datacenter calls through the caller's local mesh gateway, unless proxy-defaults already exists. */
   async #callThroughGateways(primary: DatacenterPlan): Promise<void> {
     await this.client(primary).expect('PUT', '/v1/config', {
       query: { cas: 0 },
@@ -387,15 +390,15 @@ export class FederationRun {
   }
 
   /**
-   * With access control nobody may call anybody: the demo services let everyone in, unless somebody has already said
-   * otherwise. An intention that names the caller goes before these.
+   * ACLs deny all calls by default, so allow every caller to reach the demo services, unless they already have
+   * intentions. An intention for a specific caller takes precedence over these.
    */
   async #allowCalls(primary: DatacenterPlan): Promise<void> {
     for (const { name } of this.#options.plan.datacenters) {
       const to = `hello-${name}`
       const all = await this.client(primary).get(INTENTIONS)
       if (all.some(({ DestinationName }) => DestinationName === to)) continue
-      // As the command makes it: one that is written as a config entry could not be followed by `intention create`.
+      // Use the intentions API, as the CLI does: `intention create` cannot extend intentions written as a config entry.
       await this.client(primary).expect('POST', INTENTIONS.path, {
         body: { SourceName: '*', DestinationName: to, Action: 'allow' },
       })
@@ -406,9 +409,9 @@ export class FederationRun {
     const client = this.client(plan)
     for (const other of this.#options.plan.datacenters) {
       if (other.name === plan.name) continue
-      await this.#until(`${plan.name} to read the services of ${other.name}`, async () => {
+      await this.#until(`${plan.name} to list the services of ${other.name}`, async () => {
         const services = await client.get(SERVICES, { query: { dc: other.name } })
-        if (!(`hello-${other.name}` in services)) throw new Error('its demo service is not there yet')
+        if (!(`hello-${other.name}` in services)) throw new Error('its demo service is not registered yet')
       })
     }
     await this.#until(`the sidecar of ${plan.name}`, () => this.#passing(plan, sidecarOf(plan.name)))

@@ -1,8 +1,8 @@
 /**
- * Ports of loopback that nothing listens at.
+ * Finds free TCP ports on loopback.
  *
- * Below those that systems give to outgoing connections (from 32768 on, or higher): one of these could be taken by any
- * call on the machine between the choice and the start of the server it was chosen for.
+ * Ports are chosen below the ephemeral range (32768 and up). Any outgoing connection on the host could take an
+ * ephemeral port before the server binds it.
  */
 import { createServer, type Server } from 'node:net'
 import { systemRandom } from '#base'
@@ -11,7 +11,7 @@ import { localError } from './errors.ts'
 const HOST = '127.0.0.1'
 const LOWEST_PORT = 10_240
 const PORTS = 32_768 - LOWEST_PORT
-/** Draws for each port; on a machine where so many fail in a row there is none. */
+/** Random attempts per port before giving up. */
 const MAX_DRAWS = 200
 
 function listen(port: number): Promise<Server> {
@@ -24,7 +24,7 @@ function listen(port: number): Promise<Server> {
 
 const close = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
 
-/** Ports that this process has given out: the server that one was chosen for may not listen at it yet. */
+/** Ports already handed out by this process, whose servers may not have bound them yet. */
 const given = new Set<number>()
 
 async function hold(): Promise<readonly [port: number, server: Server]> {
@@ -41,7 +41,7 @@ async function hold(): Promise<readonly [port: number, server: Server]> {
   throw localError('UP_NO_FREE_PORT', { draws: MAX_DRAWS }, last)
 }
 
-/** Ports that are free now; a process never gets the same one twice. @throws UP_NO_FREE_PORT */
+/** Returns ports that are currently free. A process never gets the same port twice. @throws UP_NO_FREE_PORT */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = []
   while (ports.length < count) {
@@ -53,7 +53,7 @@ export async function freePorts(count: number): Promise<readonly number[]> {
   return ports
 }
 
-/** Refuses a port that something else listens on. @throws UP_PORT_TAKEN */
+/** Fails if a port is in use. @throws UP_PORT_TAKEN */
 export async function requireFree(port: number, use: string): Promise<void> {
   try {
     await close(await listen(port))

@@ -1,5 +1,6 @@
 /**
- * local/: `npm start`, a whole federation on one machine. Knows the servers only by their command line and HTTP API.
+ * local/: runs a complete federation on one host, for `npm start`. It uses the servers only through their CLI and HTTP
+ * API.
  */
 export { freePorts } from './free-ports.ts'
 export { up } from './up.ts'

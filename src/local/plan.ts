@@ -1,6 +1,6 @@
 /**
- * The plan of a local federation: which datacenters, which ports, where their files are. Written down, so that
- * `-data-dir` resumes where it was.
+ * The plan of a local federation: its datacenters, ports and directories. It is saved, so that `-data-dir` can resume
+ * it.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,34 +8,34 @@ import { codeOf, messageOf } from '#base'
 import { localError } from './errors.ts'
 import { freePorts, requireFree } from './free-ports.ts'
 
-/** TCP ports of a server, all on loopback; serf ports are UDP too. */
+/** A server's TCP ports, all on loopback. The Serf ports also use UDP. */
 export interface ServerPorts {
   readonly http: number
   readonly dns: number
   readonly server: number
   readonly serfLan: number
   readonly serfWan: number
-  /** The port of the member of etcd beside it, where there are several servers. */
+  /** The managed etcd member's ports, used if there are several servers. */
   readonly etcdClient: number
   readonly etcdPeer: number
-  /** The port of the mesh gateway that is registered with it; the first two servers have one. */
+  /** The port of the mesh gateway registered with this server. Only the first two servers have a gateway. */
   readonly gateway: number
 }
 
-/** Ports of a datacenter's first server, and of the programs that a datacenter has only once. */
+/** The ports of a datacenter's first server, plus those of its single-instance processes. */
 export interface DatacenterPorts extends ServerPorts {
   readonly demo: number
-  /** Where the demo service's sidecar takes calls from other sidecars. */
+  /** The inbound mTLS listener of the demo service's sidecar. */
   readonly sidecar: number
-  /** Where that sidecar takes the demo service's calls to the one of the next datacenter. */
+  /** The sidecar's upstream listener for the next datacenter's demo service. */
   readonly upstream: number
 }
 
-/** What Envoy needs besides, where it carries the mesh. */
+/** Additional ports used if Envoy is the data plane. */
 export interface EnvoyPorts {
-  /** Where each server tells Envoys their configuration. */
+  /** The xDS port of each server. */
   readonly grpc: readonly number[]
-  /** The admin interface of the sidecar's Envoy, then those of the gateways. */
+  /** Envoy admin ports: the sidecar's first, then the gateways'. */
   readonly admin: readonly number[]
 }
 
@@ -47,26 +47,26 @@ export interface ServerPlan {
 export interface DatacenterPlan {
   readonly name: string
   readonly primary: boolean
-  /** Node name of its first server. */
+  /** Node name of the first server. */
   readonly node: string
-  /** Its servers after the first. */
+  /** The remaining servers. */
   readonly others: readonly ServerPlan[]
-  /** Its files: configuration, certificates, data, logs. */
+  /** The directory for configuration, certificates, data and logs. */
   readonly directory: string
   readonly ports: DatacenterPorts
-  /** Absent where the built-in proxies carry the mesh. */
+  /** Undefined if the built-in proxies are the data plane. */
   readonly envoy?: EnvoyPorts
 }
 
-/** Which protections the federation has, beside TLS between servers, which cannot be turned off. */
+/** The federation's optional security features. TLS between servers is always enabled. */
 export interface Safeguards {
-  /** Access control that denies by default. */
+  /** ACLs with a default deny policy. */
   readonly acls: boolean
   readonly gossipEncryption: boolean
 }
 
 export interface LocalPlan extends Safeguards {
-  /** The first is the primary. */
+  /** The first entry is the primary. */
   readonly datacenters: readonly DatacenterPlan[]
 }
 
@@ -81,40 +81,40 @@ const SERVER_PORT_USES: readonly (keyof ServerPorts)[] = [
   'gateway',
 ]
 export const PORT_USES: readonly (keyof DatacenterPorts)[] = [...SERVER_PORT_USES, 'demo', 'sidecar', 'upstream']
-/** Most datacenters on one machine. */
+/** Maximum number of datacenters on one host. */
 export const MAX_DATACENTERS = 16
-/** Most servers of one datacenter on one machine. */
+/** Maximum number of servers per datacenter on one host. */
 export const MAX_SERVERS = 7
-/** With -base-port the ports of each datacenter begin a multiple of this apart. */
+/** With -base-port, the datacenters' port ranges are a multiple of this apart. */
 const BASE_PORT_STEP = 20
 const PLAN_FILE = 'plan.json'
 
-/** Reads names of datacenters that are separated by commas. @throws UP_DATACENTERS */
+/** Parses a comma-separated list of datacenter names. @throws UP_DATACENTERS */
 export function parseDatacenters(text: string): readonly string[] {
   const names = text.split(',').map((name) => name.trim())
   const fail = (reason: string) => localError('UP_DATACENTERS', { value: text, reason })
-  if (names.length < 2) throw fail('a federation needs at least two')
-  if (names.length > MAX_DATACENTERS) throw fail(`more than ${MAX_DATACENTERS}`)
-  for (const name of names) if (!/^[a-z0-9_-]{1,63}$/.test(name)) throw fail(`"${name}" is no datacenter name`)
-  if (new Set(names).size !== names.length) throw fail('a name stands there twice')
+  if (names.length < 2) throw fail('a federation needs at least two datacenters')
+  if (names.length > MAX_DATACENTERS) throw fail(`more than ${MAX_DATACENTERS} datacenters`)
+  for (const name of names) if (!/^[a-z0-9_-]{1,63}$/.test(name)) throw fail(`"${name}" is not a valid datacenter name`)
+  if (new Set(names).size !== names.length) throw fail('a name is duplicated')
   return names
 }
 
-/** The datacenter whose demo service the one of `plan` calls: each calls the next, the last the first. */
+/** Returns the datacenter that the demo service of `plan` calls. Each calls the next, and the last calls the first. */
 export function calledFrom({ datacenters }: LocalPlan, plan: DatacenterPlan): DatacenterPlan {
   const next = datacenters[(datacenters.indexOf(plan) + 1) % datacenters.length]
   return next ?? plan
 }
 
-/** Two gateways, so that one may be gone with its server. */
+/** Two gateways, so that one can fail together with its server. */
 const MAX_GATEWAYS = 2
 
-/** The servers that a mesh gateway is registered with. */
+/** Returns the servers that have a mesh gateway. */
 export function gatewayServersOf(plan: DatacenterPlan): readonly ServerPlan[] {
   return serversOf(plan).slice(0, MAX_GATEWAYS)
 }
 
-/** All servers of a datacenter, the first one first. */
+/** Returns all servers of a datacenter, in order. */
 export function serversOf({ node, ports, others }: DatacenterPlan): readonly ServerPlan[] {
   return [{ node, ports }, ...others]
 }
@@ -130,9 +130,11 @@ function portsFrom(numbers: readonly number[]): DatacenterPorts {
 }
 
 /**
- * @param size.servers - of each datacenter
- * @param size.basePort - first port of the first datacenter; undefined: free ones
- * @param size.envoy - whether Envoy carries the mesh
+ * Creates the plan of a new federation.
+ *
+ * @param size.servers - servers per datacenter
+ * @param size.basePort - first port of the first datacenter, or undefined for any free ports
+ * @param size.envoy - whether Envoy is the data plane
  * @throws UP_NO_FREE_PORT, UP_SERVERS
  */
 export async function makePlan(
@@ -176,15 +178,15 @@ export async function makePlan(
   return { ...safeguards, datacenters }
 }
 
-/** Several servers are named like the pods of a StatefulSet in Kubernetes. */
+/** Multiple servers are named like the pods of a Kubernetes StatefulSet. */
 function nodeName(datacenter: string, position: number, servers: number): string {
   return servers === 1 ? `server-${datacenter}` : `consul-server-${position}`
 }
 
 /**
- * Refuses a plan while something else holds one of its ports.
+ * Verifies that all ports of a plan are free.
  *
- * @throws UP_PORT_TAKEN naming the first port of the plan that something else holds
+ * @throws UP_PORT_TAKEN for the first port that is in use
  */
 export async function requirePortsFree(plan: LocalPlan): Promise<void> {
   for (const { name, ports, others, envoy } of plan.datacenters) {
@@ -196,7 +198,7 @@ export async function requirePortsFree(plan: LocalPlan): Promise<void> {
   }
 }
 
-/** Writes a plan into its directory, from which it can be resumed. */
+/** Saves a plan in its directory, so that it can be resumed. */
 export function savePlan(root: string, plan: LocalPlan): void {
   mkdirSync(root, { recursive: true, mode: 0o700 })
   for (const { directory } of plan.datacenters) mkdirSync(directory, { recursive: true, mode: 0o700 })
@@ -233,7 +235,7 @@ function isPlan(value: unknown): value is LocalPlan {
 }
 
 /**
- * The plan that a data directory holds, with the directories where they were last; undefined when it holds none.
+ * Reads the plan in a data directory, with the paths as last saved. Returns undefined if there is none.
  *
  * @throws UP_PLAN_UNREADABLE
  */
@@ -246,7 +248,7 @@ export function readPlan(root: string): LocalPlan | undefined {
     if (codeOf(error) === 'ENOENT') return undefined
     throw localError('UP_PLAN_UNREADABLE', { path, reason: messageOf(error) }, error)
   }
-  if (!isPlan(parsed)) throw localError('UP_PLAN_UNREADABLE', { path, reason: 'it is no plan of a federation' })
+  if (!isPlan(parsed)) throw localError('UP_PLAN_UNREADABLE', { path, reason: 'not a valid federation plan' })
   return {
     ...parsed,
     datacenters: parsed.datacenters.map((entry, index) => ({

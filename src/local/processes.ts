@@ -1,17 +1,17 @@
 /**
- * The processes of a local federation: started with their log in a file, watched, and stopped together.
+ * Starts, monitors and stops the child processes of a local federation, each with its own log file.
  *
- * Each child holds the end of a pipe to us as its standard input and stops when that closes, so that nothing is left
- * even if we are killed without a chance to clean up.
+ * Each child's standard input is a pipe from this process, and the child stops when it closes. No child is left behind,
+ * even if this process is killed.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { localError } from './errors.ts'
 
-/** The program as users start it. */
+/** Path of the `hanse` executable. */
 export const HANSE = fileURLToPath(new URL('../../bin/hanse', import.meta.url))
-/** How long a process may take to stop before it is killed: a member of etcd hands its lead over first, if anyone takes it. */
+/** How long a process may take to stop before it is killed. An etcd member first tries to transfer leadership. */
 const STOP_TIMEOUT_MS = 25_000
 const SHOWN_LOG_LINES = 6
 
@@ -26,14 +26,14 @@ export interface ProcessSpec {
 export interface LocalProcess {
   readonly name: string
   readonly pid: number
-  /** Rejects as soon as the process ends without having been told to. */
+  /** Rejects as soon as the process exits unexpectedly. */
   readonly failed: Promise<never>
   stop(): Promise<void>
 }
 
 /**
- * What a process is told of access control: the file of its token, or none. Never a token itself, and never the one of
- * whoever starts it.
+ * Returns a child's environment with its token file, if any. A token is never passed directly, and the user's own token
+ * is removed.
  */
 export function withToken(
   env: Readonly<Record<string, string | undefined>>,
@@ -50,7 +50,7 @@ function lastLines(path: string): readonly string[] {
   }
 }
 
-/** Starts a process that ends with this one. */
+/** Starts a child process that stops when this process exits. */
 export function startProcess(spec: ProcessSpec): LocalProcess {
   const log = openSync(spec.logFile, 'a', 0o600)
   const child: ChildProcess = spawn(spec.command, [...spec.args], {
@@ -59,7 +59,7 @@ export function startProcess(spec: ProcessSpec): LocalProcess {
   })
   closeSync(log)
   child.stdin?.on('error', () => {
-    // The child closed its end: its exit says the rest.
+    // The child closed its input. Its exit status reports any real failure.
   })
   let stopping = false
   let onExit: () => void = () => {}
@@ -83,7 +83,7 @@ export function startProcess(spec: ProcessSpec): LocalProcess {
     })
   })
   failed.catch(() => {
-    // Without this, a failure that nobody awaits would end this process as well.
+    // Prevents an unhandled rejection from terminating this process if nothing awaits `failed`.
   })
   return {
     name: spec.name,

@@ -1,6 +1,6 @@
 /**
- * Whether a datacenter has got the tokens and entries that it begins with. From then on what is missing was removed by its user, and
- * must not come back.
+ * Tracks whether a datacenter has been seeded with its initial tokens and config entries. After seeding, anything
+ * missing was deleted by the user and must not be recreated.
  */
 import { existsSync, lstatSync, readFileSync, writeFileSync } from 'node:fs'
 import { filesOf } from './datacenter-files.ts'
@@ -9,16 +9,19 @@ import { type DatacenterPlan, serversOf } from './plan.ts'
 
 function isMarked(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
-  // Earlier releases left no marker, but wrote these files only after that point.
+  // Earlier releases wrote no marker, but created these files only after seeding.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
 }
 
-/** Notes that the first start has made all that the datacenter begins with. */
+/** Records that the datacenter has been seeded. */
 export function markSeeded(plan: DatacenterPlan): void {
   writeFileSync(filesOf(plan).seeded, '')
 }
 
-/** Whether all servers of a datacenter begin without data. Those behind a link, or in a place of the user's, may only be out of reach. */
+/**
+ * Whether all of a datacenter's servers start without data. Data behind a symlink or in a custom location may only be
+ * unavailable, and does not count as missing.
+ */
 export function isEmptied(plan: DatacenterPlan): boolean {
   return serversOf(plan).every((_, position) => {
     const { config, data } = filesOf(plan).server(position)
@@ -28,10 +31,11 @@ export function isEmptied(plan: DatacenterPlan): boolean {
 }
 
 /**
- * The datacenters that this start does not seed: none where all data were removed. A secondary's alone count for nothing here, since
- * the primary keeps all tokens. No file says that seeding is due again, because it would say so of old data that are put back, too.
+ * Returns the datacenters that this start must not seed, which is none if all data was deleted. Deleting only a
+ * secondary's data changes nothing, because the primary has all tokens. The markers are never reset, because the old
+ * data might be restored later.
  *
- * @throws UP_PRIMARY_EMPTIED where only a secondary has data, which it would not give up
+ * @throws UP_PRIMARY_EMPTIED if only a secondary has data, which it would not discard
  */
 export function seededAmong(datacenters: readonly DatacenterPlan[]): readonly DatacenterPlan[] {
   const [primary] = datacenters

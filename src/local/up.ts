@@ -1,9 +1,10 @@
 /**
- * `hanse up`: a federation of two or more datacenters on this machine, from nothing to verified.
+ * `hanse up`: starts and verifies a federation of two or more datacenters on this host.
  *
- * Every datacenter has a server (or several, with members of etcd beside them), a mesh gateway and a demo service with its
- * sidecar, in processes of their own, on loopback; what crosses between datacenters goes through the gateways. It ends with the
- * verification of the federation guide, made by the real commands, and stays until it is interrupted.
+ * Each datacenter has a server (or several, with managed etcd), a mesh gateway, and a demo service with its sidecar, as
+ * separate processes on loopback. All traffic between datacenters goes through the gateways. After startup, the real
+ * CLI commands run the verification from the federation guide, and the federation keeps running until it is
+ * interrupted.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,35 +19,35 @@ import { HANSE } from './processes.ts'
 import { verify } from './verification.ts'
 
 const DEFAULT_DATACENTERS = 'dc1,dc2'
-/** Attempts to find free ports: other programs may take one between the choice and its use. */
+/** Attempts to find free ports. Another process may take a port between its selection and its use. */
 const MAX_PLANS = 5
 
 export interface UpOptions {
-  /** "dc1,dc2"; undefined: as the data directory has it, or two. */
+  /** Such as "dc1,dc2". Defaults to the data directory's value, or two datacenters. */
   readonly datacenters?: string
-  /** The directory that is kept and resumed from; undefined: a temporary one that is removed at the end. */
+  /** The directory to persist to and resume from. Defaults to a temporary directory that is deleted on exit. */
   readonly dataDir?: string
   readonly basePort?: number
-  /** The number of servers of each datacenter; undefined: as the data directory has it, or one. */
+  /** Servers per datacenter. Defaults to the data directory's value, or 1. */
   readonly servers?: number
-  /** Whether Envoy carries the mesh; undefined: as the data directory has it, or not. */
+  /** Whether Envoy is the data plane. Defaults to the data directory's value, or false. */
   readonly envoy?: boolean
-  /** Access control; undefined: as the data directory has it, or on. */
+  /** Whether ACLs are enabled. Defaults to the data directory's value, or true. */
   readonly acls?: boolean
-  /** Whether gossip is encrypted; undefined: as the data directory has it, or on. */
+  /** Whether gossip is encrypted. Defaults to the data directory's value, or true. */
   readonly gossipEncryption?: boolean
-  /** Ends after the verification. */
+  /** Exit after the verification. */
   readonly check: boolean
   readonly env: Readonly<Record<string, string | undefined>>
   readonly print: (line: string) => void
-  /** Aborted when the user wants it to end. */
+  /** Aborted when the user interrupts the command. */
   readonly signal: AbortSignal
 }
 
 /**
- * Starts a federation, verifies it and, unless it is only checked, runs it until the signal.
+ * Starts and verifies a federation. Unless `check` is set, then runs it until the signal is aborted.
  *
- * @returns the exit status: 0 verified, 1 not
+ * @returns the exit status: 0 if the verification succeeded, otherwise 1
  * @throws UP_ codes
  */
 export async function up(options: UpOptions): Promise<number> {
@@ -74,7 +75,7 @@ async function run(root: string, options: UpOptions): Promise<number> {
     if ((await Promise.race([federation.start().then(() => 'up' as const), interrupted])) === 'interrupted') return 1
     print(`[${seconds()} s] the federation is up`)
     const tokenFile = tokenFileOf(plan)
-    // What an interruption cuts off would be shown as failures.
+    // Suppress output after an interrupt, because cancelled steps would look like failures.
     const printUntilInterrupted = (line: string) => {
       if (!signal.aborted) print(line)
     }
@@ -118,7 +119,7 @@ async function planFor(root: string, options: UpOptions): Promise<LocalPlan> {
   return plan
 }
 
-/** Makes another plan while one of its ports is taken, unless the user chose the ports. @throws UP_PORT_TAKEN */
+/** Retries with a new plan if a port is in use, unless the user chose the ports. @throws UP_PORT_TAKEN */
 async function planWithFreePorts(make: () => Promise<LocalPlan>, fixed: boolean): Promise<LocalPlan> {
   for (let attempt = 1; ; attempt++) {
     const plan = await make()
@@ -131,7 +132,7 @@ async function planWithFreePorts(make: () => Promise<LocalPlan>, fixed: boolean)
   }
 }
 
-/** The file with the token of all rights, for whoever works with the federation. */
+/** Returns the path of the management token file, for the user. */
 function tokenFileOf({ acls, datacenters: [primary] }: LocalPlan): string | undefined {
   return acls && primary ? filesOf(primary).token('bootstrap') : undefined
 }
@@ -151,12 +152,12 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
   for (const datacenter of plan.datacenters) {
     const { name, ports } = datacenter
     for (const { node, ports: own } of serversOf(datacenter).slice(1)) {
-      options.print(`  # ${node} of ${name} answers at 127.0.0.1:${own.http}`)
+      options.print(`  # ${node} of ${name} listens on 127.0.0.1:${own.http}`)
     }
     options.print(`  export CONSUL_HTTP_ADDR=127.0.0.1:${ports.http}   # ${name}`)
   }
   const tokenFile = tokenFileOf(plan)
-  if (tokenFile !== undefined) options.print(`  export CONSUL_HTTP_TOKEN_FILE=${tokenFile}   # may do everything`)
+  if (tokenFile !== undefined) options.print(`  export CONSUL_HTTP_TOKEN_FILE=${tokenFile}   # management token`)
   const [primary, other] = plan.datacenters
   if (!primary || !other) return
   options.print(`\n  ${HANSE} federation status`)
@@ -164,14 +165,16 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
   options.print(`  ${HANSE} catalog nodes -datacenter ${other.name}`)
   options.print(`  dig @127.0.0.1 -p ${primary.ports.dns} hello-${other.name}.service.${other.name}.consul SRV`)
   const kept =
-    options.dataDir === undefined ? 'removed at the end; keep it with -data-dir' : 'kept; the same command resumes'
+    options.dataDir === undefined
+      ? 'deleted on exit; use -data-dir to keep them'
+      : 'kept; run the same command to resume'
   options.print(`\nFiles and logs: ${root} (${kept})`)
   options.print(`Federation secret: ${filesOf(primary).secret}`)
-  if (tokenFile !== undefined) options.print(`Bootstrap token: ${tokenFile} (all rights; read by you alone)`)
+  if (tokenFile !== undefined) options.print(`Bootstrap token: ${tokenFile} (management token; readable only by you)`)
   options.print('\nCtrl-C stops everything.')
 }
 
-/** The plan of a directory that may have been moved or copied; its servers are told so. */
+/** Updates the plan and the server configurations if the directory was moved or copied. */
 function movedTo(root: string, held: LocalPlan): LocalPlan {
   const moved = held.datacenters.map((former) => ({ former, plan: { ...former, directory: join(root, former.name) } }))
   if (moved.every(({ former, plan }) => former.directory === plan.directory)) return held

@@ -1,6 +1,6 @@
 /**
- * The verification of a local federation, by the commands and calls that a user would make, each shown with what it said:
- * that of the federation guide, then a call from a service of one datacenter to one of another and what intentions do to it.
+ * Verifies a local federation with the commands and calls that a user would make, and prints their output. It runs the
+ * checks from the federation guide, then a cross-datacenter service call with and without a deny intention.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { FirstBytes, messageOf, runProgram, sleep, systemClock } from '#base'
@@ -9,13 +9,13 @@ import { filesOf } from './datacenter-files.ts'
 import { calledFrom, type DatacenterPlan, type LocalPlan, serversOf } from './plan.ts'
 import { HANSE, withToken } from './processes.ts'
 
-/** How long a changed intention may take to be in force in the other datacenter, and a call to be answered. */
+/** How long an intention change may take to be enforced in the other datacenter. */
 const IN_FORCE_MS = 15_000
 const CALL_TIMEOUT_MS = 3_000
 const COMMAND_TIMEOUT_MS = 60_000
 const MAX_OUTPUT_BYTES = 1024 * 1024
 const POLL_MS = 50
-/** Commands end with the same status whatever went wrong, so only their words tell these cases from a failure. */
+/** Commands exit with the same status for every error, so these cases are recognized by their messages. */
 const NO_INTENTION = /Intention not found/
 const WRITTEN_AS_ENTRY = /cannot use legacy intention API/
 const INTENTION_EXISTS = /defines ".*" more than once/
@@ -23,9 +23,9 @@ const INTENTION_EXISTS = /defines ".*" more than once/
 export interface VerifyOptions {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly print: (line: string) => void
-  /** Holds the token that the commands use; undefined without access control. */
+  /** The token file for the commands. Undefined if ACLs are disabled. */
   readonly tokenFile: string | undefined
-  /** Ends the verification, with whatever runs and waits in it. */
+  /** Cancels the verification, including its running commands and waits. */
   readonly signal: AbortSignal
 }
 
@@ -36,7 +36,7 @@ interface CommandEnd {
 
 const wanNames = (plan: DatacenterPlan) => serversOf(plan).map(({ node }) => `${node}.${plan.name}`)
 
-/** Runs one command the way a user would, and gives what it printed. One that does not end is ended, and has failed. */
+/** Runs a `hanse` command and returns its output. A command that times out is killed and counts as failed. */
 async function command(plan: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandEnd> {
   const printed = new FirstBytes(MAX_OUTPUT_BYTES)
   const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS)
@@ -49,12 +49,15 @@ async function command(plan: DatacenterPlan, args: readonly string[], options: V
     graceMs: 0,
   })
   if (end.kind === 'exit') return { code: end.code, output: printed.text }
-  const how = end.kind === 'failure' ? end.reason : `it was ended by ${end.signal}`
-  const reason = timeout.aborted ? `it did not end within ${COMMAND_TIMEOUT_MS / 1_000} s` : how
+  const how = end.kind === 'failure' ? end.reason : `the command was killed by ${end.signal}`
+  const reason = timeout.aborted ? `the command did not finish within ${COMMAND_TIMEOUT_MS / 1_000} s` : how
   return { code: 1, output: `${printed.text}\n${reason}`.trim() }
 }
 
-/** The verification of the federation guide: members -wan, and each datacenter's services asked in another. */
+/**
+ * Runs the verification from the federation guide: `members -wan`, and a cross-datacenter listing of each datacenter's
+ * services.
+ */
 export async function verify(plan: LocalPlan, options: VerifyOptions): Promise<boolean> {
   const [primary, ...others] = plan.datacenters
   if (!primary) return false
@@ -87,7 +90,7 @@ export async function verify(plan: LocalPlan, options: VerifyOptions): Promise<b
   return verified
 }
 
-/** One call of the demo service of `at` to that of the next datacenter. */
+/** Makes one call from the demo service of `at` to the next datacenter's demo service. */
 async function call(at: DatacenterPlan, ended: AbortSignal): Promise<{ answered: boolean; text: string }> {
   const client = new HttpClient({ address: `127.0.0.1:${at.ports.upstream}` })
   try {
@@ -101,7 +104,7 @@ async function call(at: DatacenterPlan, ended: AbortSignal): Promise<{ answered:
   }
 }
 
-/** Calls until it is answered, or refused, as wanted; shows the last call. */
+/** Repeats the call until it succeeds or is refused, as expected, and prints the last attempt. */
 async function callUntil(at: DatacenterPlan, wanted: 'answered' | 'refused', options: VerifyOptions): Promise<boolean> {
   const deadline = systemClock.nowMs() + IN_FORCE_MS
   let last = await call(at, options.signal)
@@ -123,23 +126,26 @@ async function shown(at: DatacenterPlan, args: readonly string[], options: Verif
   return end
 }
 
-/** A call to another datacenter: answered, refused after an intention that denies it, answered when that is removed. */
+/**
+ * Verifies a cross-datacenter call: it succeeds, is refused after a deny intention is added, and succeeds again after
+ * that is removed.
+ */
 export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
   const pair = [`hello-${at.name}`, `hello-${calledFrom(plan, at).name}`]
   const { denial } = filesOf(at)
   const known = await command(at, ['intention', 'get', ...pair], options)
   if (known.code !== 0 && !NO_INTENTION.test(known.output)) {
-    options.print(`\nNOT AS EXPECTED: cannot tell whether you have an intention from ${pair.join(' to ')}`)
+    options.print(`\nNOT AS EXPECTED: failed to look up the intention from ${pair.join(' to ')}`)
     options.print(known.output.trimEnd())
     return false
   }
-  // Left by a run that was interrupted between the two commands: its servers had stopped before it could be removed.
+  // An earlier run was interrupted between creating and deleting the intention, and its servers stopped first.
   const leftOver = existsSync(denial) && /^Action: +deny$/m.test(known.output)
   if (leftOver && (await shown(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
-  // A note that stayed would make a later run delete what the user writes until then.
+  // A stale marker would make a later run delete an intention that the user creates in the meantime.
   rmSync(denial, { force: true })
   if (known.code === 0 && !leftOver) {
-    options.print(`\nThe call from ${pair.join(' to ')} is left alone: you have an intention for it.`)
+    options.print(`\nSkipping the call from ${pair.join(' to ')}: you have an intention for it.`)
     return true
   }
   const checked = await command(at, ['intention', 'check', ...pair], options)
@@ -152,13 +158,15 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   writeFileSync(denial, '')
   const created = await shown(at, ['intention', 'create', '-deny', ...pair], options)
   if (created.code !== 0 && INTENTION_EXISTS.test(created.output)) {
-    // The user has written one meanwhile.
+    // The user has created an intention in the meantime.
     rmSync(denial)
     return false
   }
   if (created.code !== 0 && WRITTEN_AS_ENTRY.test(created.output)) {
     rmSync(denial)
-    options.print(`\nThe call from ${pair.join(' to ')} is left alone: you have written the intentions of ${pair[1]}.`)
+    options.print(
+      `\nSkipping the call from ${pair.join(' to ')}: you have written a config entry for the intentions of ${pair[1]}.`,
+    )
     return true
   }
   const denied = created.code === 0 && (await callUntil(at, 'refused', options))

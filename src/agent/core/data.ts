@@ -93,8 +93,8 @@ async function openSharedStore(
   const isNew = etcdRecordState(options.dataDir) === 'none'
   // A server that migrates its data into the new store conflicts with any peer that has data, even in etcd.
   const joins = options.moveFrom === undefined
-  const obstacle = isNew ? await oneDataSet.obstacle({ joins }) : undefined
-  if (obstacle) throw obstacle
+  const conflict = isNew ? await oneDataSet.obstacle({ joins }) : undefined
+  if (conflict) throw conflict
   // A server with its own data may appear while this server waits for peers.
   let waiting = isNew && joins
   const look = async () => {
@@ -128,12 +128,12 @@ async function dataSetOf(
   if (isEmpty) {
     const kept = dataLeftBehind(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
-    const obstacle = await oneDataSet.obstacle({ joins: false })
+    const conflict = await oneDataSet.obstacle({ joins: false })
     // Another server sharing the store may have just created the record.
     await state.consistent()
     const shared = state.read((tx) => tx.dataSet()).value
     if (shared) return shared
-    if (obstacle) throw obstacle
+    if (conflict) throw conflict
   }
   // An empty store counts as new, however old its directory is. Otherwise it would shut down the servers that have the
   // datacenter's real data.

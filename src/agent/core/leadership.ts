@@ -121,9 +121,9 @@ export class Leadership {
 
   /** Registers a leader task. If this server is already the leader, starts it and resolves after the first attempt. */
   async duty(name: string, start: StartDuty): Promise<void> {
-    const duty = { name, start }
-    this.#duties.push(duty)
-    if (this.#duty) await this.#begin(duty, this.#duty).tried
+    const task = { name, start }
+    this.#duties.push(task)
+    if (this.#duty) await this.#begin(task, this.#duty).tried
   }
 
   /** Resolves once this server is the leader and has started its tasks, or another server is the leader. */
@@ -215,9 +215,9 @@ export class Leadership {
     metrics.gauge('consul.server.isLeader', 1)
     announce()
     this.#tell()
-    for (const duty of [...this.#duties]) {
+    for (const task of [...this.#duties]) {
       if (signal.aborted) break
-      await this.#begin(duty, signal).tried
+      await this.#begin(task, signal).tried
     }
     this.#settled.resolve()
     await aborted(signal)
@@ -236,7 +236,7 @@ export class Leadership {
     }
     const running = this.#running.splice(0).reverse()
     this.#ending = this.#ending.then(async () => {
-      for (const duty of running) await duty.stop()
+      for (const task of running) await task.stop()
     })
     // A task that hangs because the store is unavailable must not block this server from campaigning again.
     await Promise.race([this.#ending, sleep(this.#dependencies.clock, STOP_LIMIT_MS)])

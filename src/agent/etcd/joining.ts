@@ -1,8 +1,8 @@
 /**
- * How a server gets a place among the members of an etcd that others run already.
+ * Adds this server's member to a running etcd cluster, first as a learner and then as a voter.
  *
- * etcd adds one learner at a time and refuses while too few members run. Both pass, so it is asked again and again; only a
- * learner whose server is gone for good is taken out of the way.
+ * etcd admits one learner at a time, and rejects additions while too few members are running. Both conditions are
+ * transient, so the request is retried. Another learner is removed only if its server is permanently gone.
  */
 
 import { type Clock, type Logger, messageOf } from '#base'
@@ -11,17 +11,17 @@ import { agentError } from '../agent-errors.ts'
 import type { InitialMember } from './bootstrap.ts'
 import type { EtcdPeers } from './peers.ts'
 
-/** Between two attempts at what etcd refuses for now. */
+/** Delay between retries of a request that etcd rejected. */
 const RETRY_MS = 300
-/** How long a learner may stand in the way while no server says that it is its own. */
+/** How long a learner that no server claims may block the join before it is removed. */
 const ABANDONED_MS = 30_000
-/** How often the log says what is waited for. */
+/** How often the wait is logged. */
 const SAY_MS = 10_000
-/** How often etcd is asked whether it has a leader. */
+/** How often etcd is polled for a leader. */
 const READY_LOOK_MS = 100
-/** How long one such question may take. */
+/** Timeout of one readiness request. */
 const READY_CALL_MS = 2_000
-/** How long one question may take, before the members known by then are asked. */
+/** Timeout of one membership request. The next attempt uses the then current endpoints. */
 const CALL_MS = 5_000
 
 export interface JoiningDependencies {
@@ -33,10 +33,10 @@ export interface JoiningDependencies {
 }
 
 /**
- * Adds a server as a learner, in the place of the member that it was before, whose data is lost.
+ * Adds a server as a learner, replacing any previous member of that server whose data was lost.
  *
  * @returns all members
- * @throws ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN; the reason of the signal
+ * @throws ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN; the signal's reason
  */
 export async function joinMembers(
   self: InitialMember,
@@ -58,21 +58,21 @@ export async function joinMembers(
       if (!mayPass(error)) throw error
       if (clock.nowMs() - toldMs >= SAY_MS) {
         toldMs = clock.nowMs()
-        log.warn('etcd does not take this server in yet', { error: messageOf(error) })
+        log.warn('etcd has not accepted this server as a member yet', { error: messageOf(error) })
       }
     }
     await peers.changed(RETRY_MS, signal)
   }
 }
 
-/** @returns undefined where it was added just now: who is a member is asked again */
+/** @returns the members, or undefined if the learner was just added and the list must be read again */
 async function attempt(self: InitialMember, { peers, membership, log, signal }: JoiningDependencies, late: boolean) {
   const call = { signal, timeoutMs: CALL_MS }
   const members = await membership.list(call)
   for (const member of members) {
     const { id, name, peerUrl, learner } = member
     const mine = peerUrl === self.peerUrl || name === self.name
-    // One that was added and not started has nothing to lose.
+    // A learner that was added but never started has no data to lose, so reuse it.
     if (mine && name === '' && learner) return members
     if (mine && name !== self.name && peers.isAlive(name)) {
       throw agentError('ETCD_ADDRESS_TAKEN', { peerUrl, name })
@@ -80,7 +80,7 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
     if (mine) await refuseNamesake(self, member, membership, call)
     const abandoned = learner && late && !peers.others().some((other) => other.peerUrl === peerUrl)
     if (!mine && !abandoned) continue
-    log.info('removing a member of etcd that is gone', { name, peerUrl })
+    log.info('removing a stale etcd member', { name, peerUrl })
     await membership.remove(id, call)
   }
   await membership.add(self.peerUrl, call)
@@ -88,8 +88,8 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
 }
 
 /**
- * A member of this server's name at another address is the one that it ran before, unless that still runs: then it is
- * another server's.
+ * Checks a member that has this server's name but another address. If it is running, it belongs to another server.
+ * Otherwise it is this server's previous member.
  *
  * @throws ETCD_NAME_TAKEN
  */
@@ -105,10 +105,10 @@ async function refuseNamesake(
 }
 
 /**
- * Makes sure that the member whose data this server has does not run elsewhere, as after a machine was copied: it would
- * vote twice, and what etcd has agreed on could be lost. Where no member can be asked, no other one votes.
+ * Verifies that the member whose data this server has is not also running elsewhere, as after cloning a machine. It
+ * would vote twice, and committed data could be lost. If no member is reachable, no duplicate is voting either.
  *
- * @throws ETCD_NAME_TAKEN; the reason of the signal
+ * @throws ETCD_NAME_TAKEN; the signal's reason
  */
 export async function refuseTwin(
   self: InitialMember,
@@ -122,7 +122,7 @@ export async function refuseTwin(
     for (const member of await membership.list(call)) await refuseNamesake(self, member, membership, call)
   } catch (error) {
     if (!mayPass(error)) throw error
-    log.debug('who is a member of etcd could not be asked', { error: messageOf(error) })
+    log.debug('failed to list etcd members', { error: messageOf(error) })
   }
 }
 
@@ -130,7 +130,10 @@ function mayPass(error: unknown): boolean {
   return storeError.is(error, 'STORE_REFUSED') || storeError.is(error, 'STORE_UNREACHABLE')
 }
 
-/** The others as they are known, and ourselves by our name; etcd goes by the URLs, but wants a name for each. */
+/**
+ * Builds the initial cluster list. etcd matches members by URL but requires a name for each, so unnamed members get a
+ * placeholder.
+ */
 function clusterOf(members: readonly KnownMember[], { name, peerUrl }: InitialMember): readonly InitialMember[] {
   return members.map((member, position) => ({
     name: member.peerUrl === peerUrl ? name : member.name || `member-${position}`,
@@ -138,15 +141,18 @@ function clusterOf(members: readonly KnownMember[], { name, peerUrl }: InitialMe
   }))
 }
 
-/** A member that has been started. */
+/** An etcd member whose process has been started. */
 export interface StartedMember extends InitialMember {
   readonly clientUrl: string
   readonly process: EtcdMemberProcess
-  /** Whether the others have removed it. */
+  /** Whether the other members have removed this member. */
   readonly isOver: () => boolean
 }
 
-/** Resolves with true when the member answers and votes, with false when it is over. @throws ETCD_ENDS, ETCD_NAME_TAKEN */
+/**
+ * Resolves with true once the member responds and is a voter, or with false if it was removed. @throws ETCD_ENDS,
+ * ETCD_NAME_TAKEN
+ */
 export async function becomeVoter(self: StartedMember, dependencies: JoiningDependencies): Promise<boolean> {
   const { peers, membership, clock, log, signal } = dependencies
   let toldMs = clock.nowMs()
@@ -156,14 +162,14 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
       await takePlace(self, dependencies)
       membership.useEndpoints([self.clientUrl])
       const members = await membership.list({ signal, timeoutMs: READY_CALL_MS })
-      // Where another member has its port, that one answers.
+      // Verify the identity: if another member owns this port, the response came from that member.
       if (members.some(({ name, peerUrl }) => name === self.name && peerUrl === self.peerUrl)) return true
     } catch (error) {
       signal.throwIfAborted()
       if (agentError.is(error, 'ETCD_NAME_TAKEN')) throw error
       if (clock.nowMs() - toldMs >= SAY_MS) {
         toldMs = clock.nowMs()
-        log.warn('etcd beside this server has no leader yet', {
+        log.warn('the local etcd member has no leader yet', {
           error: messageOf(error),
           last: self.process.lastWords,
         })
@@ -175,8 +181,8 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
 }
 
 /**
- * Asks for a vote, and tells the members where this one is now. A member that was added begins as a learner, also where
- * the server was killed while it caught up; and one may have a new address.
+ * Promotes this member to a voter, and updates its peer URL if that has changed. A new member starts as a learner, and
+ * is still a learner if the server was killed while catching up.
  */
 async function takePlace(
   { name, peerUrl, clientUrl }: StartedMember,
@@ -189,11 +195,12 @@ async function takePlace(
   const members = await membership.list(call)
   const own = members.find((each) => each.name === name) ?? members.find(isNew)
   if (own && own.peerUrl !== peerUrl) {
-    // Another server may have taken this one's place and name. An old address may also still lead to our own member.
+    // Another server may have replaced this one under the same name. But the old address may also still route to this
+    // server's own member.
     if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
       throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
     }
-    log.info('this server has a new address, telling the other members of etcd', { was: own.peerUrl })
+    log.info('this server has a new address, updating its etcd member', { was: own.peerUrl })
     await membership.update(own.id, peerUrl, call)
   }
   if (own?.learner) await membership.promote(own.id, call)

@@ -1,10 +1,10 @@
 /**
- * The members of the etcd that a server's own one belongs to: listed, followed and taken out.
+ * Lists, tracks and removes the members of the managed etcd cluster.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { EtcdMembership, KnownMember } from '#store'
 
-/** How often the list of members is read again. */
+/** How often the member list is refreshed. */
 const REFRESH_MS = 10_000
 
 export interface EtcdMembersDependencies {
@@ -13,7 +13,7 @@ export interface EtcdMembersDependencies {
   readonly log: Logger
 }
 
-/** The members of etcd as they come and go, with the addresses at which they are asked. */
+/** Tracks the current etcd members and their client endpoints. */
 export class EtcdMembers {
   readonly #own: string
   readonly #dependencies: EtcdMembersDependencies
@@ -21,24 +21,24 @@ export class EtcdMembers {
   #endpoints: readonly string[]
   #stop = () => {}
 
-  /** @param own - client URL of our own */
+  /** @param own - client URL of the local member */
   constructor(own: string, dependencies: EtcdMembersDependencies) {
     this.#own = own
     this.#dependencies = dependencies
     this.#endpoints = [own]
   }
 
-  /** Client URLs of all, our own first. */
+  /** Client URLs of all voting members, with the local member first. */
   get endpoints(): readonly string[] {
     return this.#endpoints
   }
 
-  /** Calls back when members come or go. */
+  /** Calls the listener when the endpoints change. */
   onEndpoints(listener: (endpoints: readonly string[]) => void): void {
     this.#listeners.add(listener)
   }
 
-  /** Reads the list of members now and every `REFRESH_MS`. */
+  /** Reads the member list now and then every `REFRESH_MS`. */
   async follow(): Promise<void> {
     const timer = this.#dependencies.clock.every(REFRESH_MS, () => void this.#look())
     this.#stop = () => timer.cancel()
@@ -53,7 +53,7 @@ export class EtcdMembers {
     return this.#dependencies.membership.list()
   }
 
-  /** Takes a server's member out, if enough are left that run. @throws STORE_REFUSED, STORE_UNREACHABLE */
+  /** Removes a server's member, if enough running members remain. @throws STORE_REFUSED, STORE_UNREACHABLE */
   async remove(name: string): Promise<void> {
     const { membership } = this.#dependencies
     const member = (await membership.list()).find((each) => each.name === name)
@@ -61,17 +61,17 @@ export class EtcdMembers {
     await this.#look()
   }
 
-  /** Reads the list of members. When that fails, the next time will do. */
+  /** Refreshes the member list. A failure is retried at the next interval. */
   async #look(): Promise<void> {
     const { membership, log } = this.#dependencies
     try {
       const members = await membership.list()
-      // A learner refuses most requests.
+      // Skip learners, which reject most requests.
       const voters = members.filter(({ learner }) => !learner).map(({ clientUrl }) => clientUrl)
       const others = voters.filter((url) => url !== '' && url !== this.#own)
       this.#use([this.#own, ...others.sort()])
     } catch (error) {
-      log.debug('the members of etcd could not be listed', { error: messageOf(error) })
+      log.debug('failed to list etcd members', { error: messageOf(error) })
     }
   }
 

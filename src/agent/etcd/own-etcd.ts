@@ -1,9 +1,9 @@
 /**
- * The member of etcd that a server runs beside itself: found with the other servers of the datacenter, kept running,
- * and taken out again when the server leaves.
+ * The managed etcd member that runs next to a server. It forms a cluster with the datacenter's other servers, is
+ * supervised while the server runs, and is removed when the server leaves.
  *
- * Gossip tells who the others are (peers.ts), bootstrap.ts and joining.ts how to become one of them,
- * record.ts what this server was before.
+ * peers.ts discovers the other servers through gossip. bootstrap.ts and joining.ts create or join the cluster.
+ * record.ts persists the member's identity.
  */
 import { type Clock, formatHostPort, type Logger, messageOf, type Random } from '#base'
 import type { GossipPool } from '#gossip'
@@ -34,8 +34,8 @@ export interface OwnEtcdOptions {
   readonly nodeId: string
   readonly identity: () => TlsIdentity | undefined
   /**
-   * Fills the new etcd with the data that this server has; called before any other server may use it. With it, this server
-   * bootstraps etcd alone, and the others join.
+   * Migrates this server's existing data into the new etcd, before any other server may use it. If set, this server
+   * bootstraps etcd alone and the others join.
    */
   readonly fill?: ((clientUrl: string, identity: () => EtcdIdentity | undefined) => Promise<void>) | undefined
 }
@@ -45,19 +45,19 @@ export interface OwnEtcdDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** Aborted when the server stops before it has begun. */
+  /** Aborted if the server is stopped during startup. */
   readonly signal: AbortSignal
-  /** The other members have removed this one. */
+  /** Called when the other members have removed this member. */
   readonly onRemoved: () => void
 }
 
 const TOKEN_BYTES = 8
 
-/** What a member is started with, beside who it is. */
+/** Launch settings of a member, other than its identity. */
 interface Run {
   readonly tls: EtcdTlsFiles | undefined
   readonly binary: EtcdBinary
-  /** Called when no process of an earlier start runs any more; throws where the member must not run. */
+  /** Called once no process from an earlier start is running. Throws if the member must not start. */
   readonly check?: () => Promise<void>
 }
 
@@ -104,10 +104,10 @@ export class OwnEtcd {
   }
 
   /**
-   * Resolves when this server's member of etcd runs and votes.
+   * Starts this server's etcd member and resolves once it is a voter. On failure, nothing is left running.
    *
-   * @throws ETCD_NOT_FOUND, ETCD_TOO_OLD, ETCD_ENDS, ETCD_CERTIFICATE, ETCD_FOREIGN, ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN,
-   * ETCD_REMOVED, STORE_LOCKED; the reason of the signal. Nothing is left running then
+   * @throws ETCD_NOT_FOUND, ETCD_TOO_OLD, ETCD_ENDS, ETCD_CERTIFICATE, ETCD_FOREIGN, ETCD_ADDRESS_TAKEN,
+   *   ETCD_NAME_TAKEN, ETCD_REMOVED, STORE_LOCKED; the signal's reason
    */
   static async start(options: OwnEtcdOptions, dependencies: OwnEtcdDependencies): Promise<OwnEtcd> {
     const own = new OwnEtcd(options, dependencies)
@@ -142,16 +142,17 @@ export class OwnEtcd {
     return { ...this.#dependencies, peers: this.#peers, membership: this.#membership }
   }
 
-  /** @returns false where this server is no member any more, and begins anew */
+  /** Restarts the existing member. @returns false if this server is no longer a member and must join again */
   async #resumed(record: EtcdRecord, run: Run): Promise<boolean> {
     const { log, clock } = this.#dependencies
     const { bootstrap, begun } = record
     if (!this.#directory.hasData && (begun || bootstrap === undefined)) {
-      if (begun) log.warn('the data of etcd is gone, joining the other servers anew')
+      if (begun) log.warn('etcd data is missing, rejoining the cluster as a new member')
       this.#directory.putAside(clock.wallMs())
       return false
     }
-    // A server that would bootstrap etcd meanwhile sees that there are servers with data, and waits for them.
+    // Advertise the phase, so that a server about to bootstrap etcd sees that servers with data exist, and waits for
+    // them.
     if (bootstrap && !begun) await this.#peers.announce('bootstrapping', '', bootstrap.token)
     else await this.#peers.announce('waiting')
     const hasMoved = record.peerUrl !== undefined && record.peerUrl !== this.#self.peerUrl
@@ -161,7 +162,7 @@ export class OwnEtcd {
       await this.#begun(record)
       return true
     }
-    log.warn('the other servers have removed this one from etcd meanwhile, joining them anew')
+    log.warn('this server was removed from etcd while it was down, rejoining as a new member')
     this.putAside()
     this.#state = 'starting'
     return false
@@ -216,7 +217,7 @@ export class OwnEtcd {
       await this.#launch(run, members, token)
       return record
     }
-    log.info('joining the etcd of the other servers', { endpoints: decision.clientUrls.join(',') })
+    log.info('joining the existing etcd cluster', { endpoints: decision.clientUrls.join(',') })
     const record = { ...this.#owner, bootstrap: undefined, begun: false }
     const cluster = await joinMembers(this.#self, this.#joining)
     this.#directory.write(record)
@@ -224,13 +225,15 @@ export class OwnEtcd {
     return record
   }
 
-  /** Decides to bootstrap etcd alone: this server has the data of the datacenter, and the others join it. */
+  /**
+   * Bootstraps etcd with only this member, because this server has the datacenter's data. The others join afterwards.
+   */
   #alone(): Decision & { kind: 'bootstrap' } {
     const token = this.#dependencies.random.bytes(TOKEN_BYTES).toString('hex')
     return { kind: 'bootstrap', token, members: [this.#self] }
   }
 
-  /** Resolves with whether it answers and votes; false: the others have removed it. @throws ETCD_ENDS */
+  /** Resolves with true once the member is a responsive voter, or with false if it was removed. @throws ETCD_ENDS */
   async #ready(): Promise<boolean> {
     const process = this.#process
     if (process === undefined) return false
@@ -239,7 +242,7 @@ export class OwnEtcd {
     return becomeVoter({ ...this.#self, clientUrl, process, isOver }, this.#joining)
   }
 
-  /** Takes our own member out and removes its data, unless it is the last one or the others are too few without it. */
+  /** Removes the local member and deletes its data, unless it is the last voter or too few members would remain. */
   async leave(): Promise<void> {
     const { log } = this.#dependencies
     if (this.#state !== 'running') return
@@ -252,14 +255,14 @@ export class OwnEtcd {
       await this.#membership.remove(own.id)
     } catch (error) {
       this.#state = 'running'
-      log.warn('etcd keeps this server as its member', { error: messageOf(error) })
+      log.warn('failed to remove this server from etcd, so it remains a member', { error: messageOf(error) })
       return
     }
     await this.#process?.stop({ destroy: true })
     this.#directory.forget()
   }
 
-  /** Others have removed us: the data is put aside, and the next start joins anew. */
+  /** Moves the data aside after this member was removed, so that the next start joins as a new member. */
   putAside(): void {
     this.#directory.putAside(this.#dependencies.clock.wallMs())
   }

@@ -1,5 +1,5 @@
 /**
- * What this server and the others of its datacenter tell each other of their members of etcd, through the LAN pool.
+ * Exchanges the state of the servers' etcd members through LAN gossip tags.
  */
 import type { Clock } from '#base'
 import type { GossipPool } from '#gossip'
@@ -10,7 +10,7 @@ export interface EtcdUrls {
   readonly peerUrl: string
 }
 
-/** Tells the LAN pool how far this server has come with its member of etcd, and knows what the others say. */
+/** Advertises this server's etcd phase in the LAN pool, and reads the other servers' phases. */
 export class EtcdPeers {
   readonly #own: EtcdUrls
   readonly #datacenter: string
@@ -36,17 +36,17 @@ export class EtcdPeers {
     this.#told = tag
   }
 
-  /** The others that are alive and tell how far they are. */
+  /** Returns the other live servers that advertise an etcd phase. */
   others(): readonly EtcdCandidate[] {
     return candidatesAmong(this.#lan.members(), this.#datacenter).filter(({ name }) => name !== this.#lan.localName)
   }
 
-  /** Client URLs of the others that are members. */
+  /** Returns the client URLs of the other servers that are etcd members. */
   memberUrls(): readonly string[] {
     return this.others().flatMap(({ phase, clientUrl }) => (phase === 'member' ? clientUrl : []))
   }
 
-  /** Whether this server is the one that looks after the members for all. */
+  /** Whether this server is responsible for reconciling etcd membership. */
   looksAfterAll(): boolean {
     const others = this.#lan.members().filter(({ name }) => name !== this.#lan.localName)
     return looksAfterEtcd(this.#own.clientUrl, others, this.#datacenter)
@@ -56,7 +56,7 @@ export class EtcdPeers {
     return this.#lan.members().some((member) => member.name === name && member.status === 'alive')
   }
 
-  /** Resolves when the pool has changed, at the latest after `atMostMs`. @throws the reason of the signal */
+  /** Resolves when the pool changes, or after `atMostMs`. @throws the signal's reason */
   async changed(atMostMs: number, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const { promise, resolve, reject } = Promise.withResolvers<void>()

@@ -1,6 +1,6 @@
 /**
- * What this server's member of etcd is, kept beside its data in `etcd.json`: so a restart needs no other server, and data of
- * another server or datacenter is refused by name.
+ * Persists the identity of this server's etcd member in `etcd.json`, next to its data. A restart then needs no other
+ * server, and data from another server or datacenter is rejected with a clear error.
  */
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -8,24 +8,27 @@ import { messageOf } from '#base'
 import { agentError } from '../agent-errors.ts'
 import type { InitialMember } from './bootstrap.ts'
 
-/** Whose member it is. */
+/** The server that an etcd member belongs to. */
 export interface EtcdOwner {
   readonly datacenter: string
   readonly nodeId: string
   readonly name: string
 }
 
-/** What a server remembers of its member of etcd. */
+/** The persisted record of a server's etcd member. */
 export interface EtcdRecord extends EtcdOwner {
-  /** The bootstrap that it was part of; undefined where it joined. */
+  /** The bootstrap that the member took part in. Undefined if it joined an existing cluster. */
   readonly bootstrap: { readonly members: readonly InitialMember[]; readonly token: string } | undefined
-  /** Whether the member has voted: then its data has what it agreed to, and must not be lost. */
+  /** Whether the member has voted. From then on, its data contains commitments and must not be lost. */
   readonly begun: boolean
-  /** Where it ran last; undefined where an earlier release wrote the record. */
+  /** The member's last peer URL. Undefined in records from earlier releases. */
   readonly peerUrl?: string | undefined
 }
 
-/** How far a data directory has come with a member of etcd. A record that cannot be read counts as `begun`: its data is kept. */
+/**
+ * Returns the state of a data directory's etcd member. An unreadable record counts as `begun`, so that its data is
+ * preserved.
+ */
 export function etcdRecordState(dataDir: string): 'none' | 'bootstrapping' | 'begun' {
   const path = join(dataDir, RECORD_FILE)
   if (!existsSync(path)) return 'none'
@@ -34,9 +37,9 @@ export function etcdRecordState(dataDir: string): 'none' | 'bootstrapping' | 'be
 
 const RECORD_FILE = 'etcd.json'
 
-/** What a member of etcd has in the data directory: its own data, and the record of it. */
+/** The etcd member's files in the data directory: etcd's own data and the member record. */
 export class EtcdDirectory {
-  /** Where etcd keeps its data; absolute. */
+  /** Absolute path of etcd's data directory. */
   readonly dataDir: string
   readonly #file: string
 
@@ -45,29 +48,33 @@ export class EtcdDirectory {
     this.#file = resolve(dataDir, RECORD_FILE)
   }
 
-  /** Whether etcd has written anything: before it has, a member can begin anew without having forgotten anything. */
+  /** Whether etcd has written a WAL. Until it has, the member can safely start over. */
   get hasData(): boolean {
     const log = join(this.dataDir, 'member', 'wal')
     return existsSync(log) && readdirSync(log).some((name) => name.endsWith('.wal'))
   }
 
-  /** The size of the file that counts against the member's quota. */
+  /** Size of the database file, which counts against the member's quota. */
   get fileBytes(): number {
     return statSync(join(this.dataDir, 'member', 'snap', 'db'), { throwIfNoEntry: false })?.size ?? 0
   }
 
-  /** Undefined where there was never a member. @throws ETCD_FOREIGN, and nothing is changed */
+  /**
+   * Reads the record, or returns undefined if there has never been a member. @throws ETCD_FOREIGN without changing
+   * anything
+   */
   read(owner: EtcdOwner): EtcdRecord | undefined {
     if (!existsSync(this.#file)) {
       if (!existsSync(join(this.dataDir, 'member'))) return undefined
-      throw agentError('ETCD_FOREIGN', { path: this.dataDir, reason: 'it does not say whose it is' })
+      throw agentError('ETCD_FOREIGN', { path: this.dataDir, reason: 'there is no record of which server owns it' })
     }
     const record = parseRecord(this.#text())
-    if (record === undefined) throw agentError('ETCD_FOREIGN', { path: this.#file, reason: 'it cannot be read' })
+    if (record === undefined)
+      throw agentError('ETCD_FOREIGN', { path: this.#file, reason: 'the member record is malformed' })
     const { datacenter, nodeId, name } = record
     if (datacenter !== owner.datacenter || nodeId !== owner.nodeId || name !== owner.name) {
       const id = nodeId === owner.nodeId ? '' : ` with node ID ${nodeId}`
-      const reason = `it is of server "${name}"${id} of datacenter "${datacenter}"`
+      const reason = `it belongs to server "${name}"${id} in datacenter "${datacenter}"`
       throw agentError('ETCD_FOREIGN', { path: this.dataDir, reason })
     }
     return record
@@ -77,30 +84,30 @@ export class EtcdDirectory {
     try {
       return readFileSync(this.#file, 'utf8')
     } catch (error) {
-      const reason = `it cannot be read: ${messageOf(error)}`
+      const reason = `the member record cannot be read: ${messageOf(error)}`
       throw agentError('ETCD_FOREIGN', { path: this.#file, reason }, error)
     }
   }
 
-  /** Written to disk before the file gets its name, so that a crash leaves no empty record. */
+  /** Flushes to disk before the rename, so that a crash cannot leave an empty record. */
   write(record: EtcdRecord): void {
     writeFileSync(`${this.#file}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600, flush: true })
     renameSync(`${this.#file}.new`, this.#file)
   }
 
-  /** Removes the record, because this server is no member any more; it stays readable as `etcd.json.old`. */
+  /** Renames the record to `etcd.json.old`, because this server is no longer a member. */
   forget(): void {
     if (existsSync(this.#file)) renameSync(this.#file, `${this.#file}.old`)
   }
 
-  /** Others have removed it: its data is kept under another name, and the next start joins anew. */
+  /** Renames the data directory of a removed member, so that the next start joins as a new member. */
   putAside(nowWallMs: number): void {
     if (existsSync(this.dataDir)) renameSync(this.dataDir, `${this.dataDir}.removed-${nowWallMs}`)
     this.forget()
   }
 }
 
-/** Reads the record of a member; undefined for a text that is none. */
+/** Parses a member record. Returns undefined if it is malformed. */
 export function parseRecord(text: string): EtcdRecord | undefined {
   try {
     const { datacenter, nodeId, name, bootstrap, begun, peerUrl } = Object(JSON.parse(text))

@@ -1,4 +1,7 @@
-/** What a server keeps in the catalog: its own node, the other members of its pool, and the configured entries. */
+/**
+ * Starts the reconcilers for catalog data that a server maintains: its own node, the other gossip members, and the
+ * bootstrap config entries.
+ */
 import { CONSUL_VERSION } from '#base'
 import { seedConfigEntries } from '#endpoints'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -10,7 +13,7 @@ import { MemberReconcile } from './member-reconcile.ts'
 import type { OwnNode } from './member-registration.ts'
 import { publishCoordinate } from './own-coordinate.ts'
 
-/** Starts to keep the catalog in line with the pool and the configuration; what concerns others is a duty of the leader. */
+/** Starts reconciling the catalog with the LAN pool and the configuration. Only the leader reconciles other nodes. */
 export async function startCatalogUpkeep(
   { config }: CoreOptions,
   { clock, logSink }: CoreDependencies,
@@ -34,7 +37,7 @@ export async function startCatalogUpkeep(
   }
 }
 
-/** Writes the configured entries that the catalog of a primary does not have yet; a secondary copies the primary's. */
+/** Creates missing bootstrap config entries in the primary. A secondary replicates them instead. */
 export async function seedEntries(
   config: RuntimeConfig,
   { state }: Pick<ServerCore, 'state'>,
@@ -45,7 +48,7 @@ export async function seedEntries(
   await seedConfigEntries(state, { entries, datacenter, log: logSink.logger('agent') })
 }
 
-/** Returns the node as the configuration describes it, with what gossip does not tell. */
+/** Returns this node's catalog fields from the configuration, including those that gossip does not carry. */
 export function ownNodeOf(config: RuntimeConfig): OwnNode {
   const { nodeName: name, advertiseAddress: lan, advertiseAddressWan: wan } = config
   const family = (address: string) => (address.includes(':') ? 'ipv6' : 'ipv4')

@@ -1,18 +1,21 @@
 /**
- * A duty of the leader: gives the store the schema of this release once every server of the datacenter can read it.
+ * Leader task that upgrades the store's schema version once every server in the datacenter supports it.
  *
- * Until then servers of the release before go on beside this one, so a datacenter is upgraded server by server. From then
- * on they refuse to open the data, and say which release it needs, instead of stumbling over a record.
+ * Until then, servers of the previous release keep running alongside this one, which allows a rolling upgrade.
+ * Afterwards, they refuse to open the store and report the required release, instead of failing on an unknown record.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { asServer } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { SCHEMA, type State } from '#state'
 
-/** A server that has just begun to lead may not know the others yet, so that the first look comes after this time, too. */
+/** Also the delay before the first check, because a new leader may not know all servers yet. */
 const INTERVAL_MS = 30_000
 
-/** Whether all servers know a schema, those too that are away and may come back. @param expected - how many there are */
+/**
+ * Whether all servers support a schema version, including failed servers that may return. @param expected - the
+ * expected number of servers
+ */
 export function allKnowSchema(members: readonly Member[], expected: number, schema = SCHEMA): boolean {
   const servers = members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
@@ -27,15 +30,18 @@ export interface CommonSchemaDependencies {
   readonly log: Logger
 }
 
-/** Looks until the schema is raised. @returns what stops it */
+/** Checks periodically until the schema is upgraded. @returns a function that stops the task */
 export function raiseCommonSchema({ lan, state, clock, log }: CommonSchemaDependencies, expected: number): () => void {
   const look = async () => {
     if (!state.isOfEarlierSchema || !allKnowSchema(lan.members(), expected)) return
     try {
       await state.raiseSchema()
-      log.info('all servers run this release: earlier ones cannot open the data any more', { schema: SCHEMA })
+      log.info(
+        'upgraded the store schema: all servers run this release, and earlier releases can no longer open the data',
+        { schema: SCHEMA },
+      )
     } catch (error) {
-      log.warn('the schema of the data was not raised, trying again', { error: messageOf(error) })
+      log.warn('failed to upgrade the store schema, retrying', { error: messageOf(error) })
     }
   }
   const timer = clock.every(INTERVAL_MS, () => void look())

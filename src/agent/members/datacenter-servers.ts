@@ -1,6 +1,6 @@
 /**
- * The servers of our own datacenter as operators see and change them (ServersPort): who they are by the LAN pool, who
- * leads by the lease, who votes by the store's members, how each is by asking it.
+ * Implements `ServersPort`, the operator's view of the local datacenter's servers. Membership comes from the LAN pool,
+ * the leader from the lease, voters from the store, and health from an RPC to each server.
  */
 
 import { type Clock, formatDuration, formatHostPort, type Logger, messageOf, sleep } from '#base'
@@ -15,14 +15,14 @@ import type { AutopilotSettings } from '../config/runtime.ts'
 import type { Leadership } from '../core/leadership.ts'
 import { SERVER_SERVICE } from './member-registration.ts'
 
-/** A server that does not say in this time how it is counts as silent. */
+/** A server that does not return its stats in this time counts as unresponsive. */
 const STATS_TIMEOUT_MS = 1_000
 const CALL_TIMEOUT_MS = 5_000
-/** How long a call waits for a leader to be elected. */
+/** How long an RPC waits for a leader to be elected. */
 const HOLD_MS = 7_000
 const HOLD_LOOK_MS = 100
 const NS_PER_MS = 1e6
-/** How a dial fails where certificates do not fit. */
+/** Dial errors caused by a certificate mismatch. */
 const FOREIGN = ['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_NAME_MISMATCH', 'DIAL_EXPIRED'] as const
 
 export interface DatacenterServersDependencies {
@@ -38,11 +38,11 @@ export interface DatacenterServersDependencies {
 }
 
 export class DatacenterServers implements ServersPort {
-  /** In force until an operator says otherwise. */
+  /** Used until an operator sets an autopilot configuration. */
   readonly autopilotDefaults: AutopilotConfig
   readonly #nodeId: string
   readonly #dependencies: DatacenterServersDependencies
-  /** Node ID → its status, and when it was first seen with it. */
+  /** Maps a node ID to its status and the time when that status was first seen. */
   readonly #seen = new Map<string, { status: string; sinceWallMs: number }>()
   readonly #cancel: () => void
 
@@ -86,7 +86,10 @@ export class DatacenterServers implements ServersPort {
     return id === this.#nodeId
   }
 
-  /** Members of the store whose servers the pool does not know: they count there all the same. The catalog may know more. */
+  /**
+   * Returns store members whose servers are not in the pool. They still count towards quorum. Details come from the
+   * catalog, if available.
+   */
   #onlyStored(stored: readonly StoreMember[], known: readonly DatacenterServer[]): readonly DatacenterServer[] {
     const { state, clock } = this.#dependencies
     const missing = stored.filter(({ name }) => name !== '' && known.every((server) => server.name !== name))
@@ -109,21 +112,24 @@ export class DatacenterServers implements ServersPort {
     ).value
   }
 
-  /** Returns the members of the store; undefined while it cannot be asked, and then every server counts as one. */
+  /**
+   * Returns the store's members, or undefined if the store is unavailable. In that case every server is reported as a
+   * voter.
+   */
   async #members(): Promise<readonly StoreMember[] | undefined> {
     const { members, log } = this.#dependencies
     try {
       return await members.list()
     } catch (error) {
-      log.debug('the members of the store could not be listed', { error: messageOf(error) })
+      log.debug('failed to list store members', { error: messageOf(error) })
       return undefined
     }
   }
 
   /**
-   * Returns the servers as the LAN pool has them, without asking anyone.
+   * Returns the servers according to the LAN pool, without any RPC.
    *
-   * @param leaderId - by default the last known
+   * @param leaderId - defaults to the last known leader
    */
   now(leaderId = this.#dependencies.leadership.leader?.nodeId): readonly DatacenterServer[] {
     const { lan } = this.#dependencies
@@ -161,7 +167,7 @@ export class DatacenterServers implements ServersPort {
         await calls.call({ address, node, method: status.raftStats.name, body, timeoutMs: STATS_TIMEOUT_MS }),
       )
     } catch (error) {
-      log.debug('a server does not say how it is', { node: server.name, error: messageOf(error) })
+      log.debug('failed to get stats from a server', { node: server.name, error: messageOf(error) })
       return undefined
     }
   }
@@ -183,7 +189,10 @@ export class DatacenterServers implements ServersPort {
     }
   }
 
-  /** The store first: a server that only the pools forgot would still count there. */
+  /**
+   * Removes the server from the store first: if it were removed only from the pools, it would still count towards
+   * quorum.
+   */
   async remove(server: DatacenterServer): Promise<void> {
     const { members, lan, wan } = this.#dependencies
     await members.remove(server.name)
@@ -196,7 +205,7 @@ export class DatacenterServers implements ServersPort {
     return this.#dependencies.leadership.standDown(holdOffMs)
   }
 
-  /** Logs which server gossip knows and nobody can call, because its certificate is of another CA. */
+  /** Pings newly joined servers, and logs those that are unreachable because of a certificate mismatch. */
   async #meet(members: readonly Member[]): Promise<void> {
     const { log } = this.#dependencies
     for (const member of members) {
@@ -206,13 +215,16 @@ export class DatacenterServers implements ServersPort {
         await this.call(server, status.ping.name, encode(EmptyReadRequest, EmptyReadRequest.of()))
       } catch (error) {
         if (!netError.is(error, ...FOREIGN)) continue
-        log.error('a server of this datacenter is refused: its certificate is not of our CA, or not that of a server', {
-          node: server.name,
-          address: server.address,
-          code: error.code,
-          error: error.message,
-          remedy: 'give all servers of a datacenter certificates of one CA (tls.internal_rpc)',
-        })
+        log.error(
+          'cannot connect to a server in this datacenter: its certificate is from another CA or is not a server certificate',
+          {
+            node: server.name,
+            address: server.address,
+            code: error.code,
+            error: error.message,
+            remedy: 'give all servers of a datacenter certificates from the same CA (tls.internal_rpc)',
+          },
+        )
       }
     }
   }

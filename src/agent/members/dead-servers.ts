@@ -1,13 +1,13 @@
 /**
- * A duty of the leader: takes servers that died out of the pools, the catalog and the store, once others stand in for
- * them. Without it they would stay for as long as a failed member is remembered, three days.
+ * Autopilot's dead server cleanup: a leader task that removes dead servers from the gossip pools, the catalog and the
+ * store once they have been replaced. Otherwise they would remain for the reconnect timeout of three days.
  *
- * A server is dead when it has been failed for the stabilization time. It is taken out when as many servers as the
- * datacenter is to have (`bootstrap_expect`, or MinQuorum) are alive and have been for that time, and they are more than
- * the dead: so a server that is only being restarted keeps its place.
+ * A server is dead once it has been failed for the stabilization time. It is removed only if the expected number of
+ * servers (`bootstrap_expect` or MinQuorum) have been alive for that time and outnumber the dead. A server that is
+ * merely restarting therefore stays a member.
  *
- * A server may be gone from the pool and still count in the store: gossip has forgotten it, or has not heard of it since all
- * servers were restarted. Its member is taken out by the same rule, after a longer time, in which it may find the pool.
+ * A server can be missing from the pool and still be a store member, because gossip reaped it or has not seen it since
+ * all servers restarted. Its member is removed by the same rule, after a longer delay that gives it time to rejoin.
  *
  * Source: Consul's documentation of autopilot, "dead server cleanup".
  */
@@ -17,13 +17,13 @@ import { type DatacenterServer, operator, type ServersPort } from '#endpoints'
 import type { State } from '#state'
 import type { StoreMembers } from '#store'
 
-/** Each look asks every server and the store. */
+/** Each run queries every server and the store. */
 const INTERVAL_MS = 10_000
-/** How long a member of the store may have no server in the pool, at least. */
+/** How long a store member must be missing from the pool before it is removed. */
 export const MISSING_MS = 60_000
 const NS_PER_MS = 1e6
 
-/** Which of the servers are to be taken out now. @param expected - servers that the datacenter is to have */
+/** Returns the servers to remove now. @param expected - the datacenter's expected number of servers */
 export function deadServers(
   servers: readonly DatacenterServer[],
   config: AutopilotConfig,
@@ -39,7 +39,7 @@ function lasting(servers: readonly DatacenterServer[], config: AutopilotConfig, 
   return servers.filter(({ sinceWallMs }) => nowWallMs - sinceWallMs >= stableMs)
 }
 
-/** Whether enough others are alive to take out `gone` servers. */
+/** Whether enough servers are alive to remove `gone` servers. */
 function othersStandIn(
   gone: number,
   servers: readonly DatacenterServer[],
@@ -51,11 +51,11 @@ function othersStandIn(
   return config.CleanupDeadServers && alive >= Math.max(expected, config.MinQuorum, 1) && alive > gone
 }
 
-/** Follows which members of the store have no server in the pool, by their names. */
+/** Tracks, by name, the store members that have no server in the pool. */
 export class MissingServers {
   readonly #sinceMs = new Map<string, number>()
 
-  /** @returns those that have been missing for long */
+  /** @returns the members that have been missing for at least `MISSING_MS` */
   look(voters: readonly string[], servers: readonly DatacenterServer[], nowMs: number): readonly string[] {
     const there = new Set(servers.map(({ name }) => name))
     const missing = voters.filter((name) => !there.has(name))
@@ -75,9 +75,9 @@ export interface DeadServersDependencies {
 }
 
 /**
- * Removes servers that stay dead from the pools and the store, as long as enough others are left.
+ * Periodically removes dead servers from the pools and the store, as long as enough live servers remain.
  *
- * @returns what stops it
+ * @returns a function that stops the task
  */
 export function removeDeadServers(
   { servers, members, state, clock, log, metrics }: DeadServersDependencies,
@@ -95,18 +95,18 @@ export function removeDeadServers(
       const config = operator.autopilotConfigOf({ state, ports: { servers } })
       const all = found.flatMap(({ server }) => (server.status === 'none' ? [] : server))
       for (const server of deadServers(all, config, expected, clock.wallMs())) {
-        log.info('removing a dead server: enough others are alive', { node: server.name, id: server.id })
+        log.info('removing a dead server: enough other servers are alive', { node: server.name, id: server.id })
         await servers.remove(server)
       }
       const voters = ((await members.list()) ?? []).flatMap(({ name, voter }) => (voter && name !== '' ? [name] : []))
       const gone = missing.look(voters, all, clock.nowMs())
       if (!othersStandIn(gone.length, all, config, expected, clock.wallMs())) return
       for (const node of gone) {
-        log.info('removing the member of a server that is gone from the store: enough others are alive', { node })
+        log.info('removing the store member of a missing server: enough other servers are alive', { node })
         await members.remove(node)
       }
     } catch (error) {
-      log.warn('dead servers could not be looked for', { error: messageOf(error) })
+      log.warn('dead server cleanup failed', { error: messageOf(error) })
     } finally {
       busy = false
     }

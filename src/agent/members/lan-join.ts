@@ -1,18 +1,20 @@
-/** How a server finds the others of its datacenter: by the addresses of its configuration. */
+/**
+ * Joins the LAN gossip pool using the `start_join` and `retry_join` addresses.
+ */
 import { Backoff, type Clock, type Logger, messageOf, type Random, sleep } from '#base'
 import type { GossipPool } from '#gossip'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
-/** The attempts to join the LAN pool, which can be stopped. */
+/** A handle for the running LAN join attempts. */
 export interface LanJoin {
-  /** Resolves when each address was tried once. */
+  /** Resolves when every address has been tried once. */
   readonly tried: Promise<void>
   stop(): void
 }
 
 /**
- * The pause after the first failure. In Kubernetes the names of pods that start together are known only a moment later;
- * without a short pause, all would wait for a whole `retry_interval`.
+ * Initial backoff. In Kubernetes, the DNS names of pods that start together resolve only a moment later, and without a
+ * short first retry they would all wait a full `retry_interval`.
  */
 const FIRST_PAUSE_MS = 500
 
@@ -26,17 +28,17 @@ type JoinSettings = Pick<RuntimeConfig, 'startJoin' | 'retryJoin' | 'retryJoinIn
 type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 
 /**
- * Joins the LAN members of `start_join` and `retry_join`, the latter until there is one: after pauses that grow up to
- * `retry_interval`, and for as long as `retry_max` tries with that pause between them would take.
+ * Joins the `start_join` addresses once, and retries the `retry_join` addresses until a join succeeds. Backoff grows up
+ * to `retry_interval`, and retrying stops after the time that `retry_max` attempts at that interval would take.
  *
- * A join counts when it has lasted one `retry_interval`: the member that answered may leave before it has told of any other, and
- * gossip looks only for those that have failed. Who is alone later stays so. What runs at those addresses by then may have other
- * data, and one of two such servers stops when they meet.
+ * A join succeeds only if it lasts one `retry_interval`. The member that responded may leave before it has gossiped any
+ * other member, and gossip reconnects only to failed members. A server that becomes isolated later does not retry: by
+ * then those addresses may belong to servers with other data, and one of two such servers shuts down when they meet.
  */
 export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
   const stop = new AbortController()
   const { retryJoinIntervalMs: intervalMs, retryJoinMaxAttempts } = config
-  /** A server may well be in its own list: then it has joined, and is alone all the same. */
+  /** A server's own address may be in the list, so a join can succeed while it is still alone. */
   const isAlone = () => !lan.members().some(({ name, status }) => name !== lan.localName && status === 'alive')
   const join = async (addresses: readonly string[], maxAttempts: number, onTried: () => void) => {
     const startedMs = clock.nowMs()
@@ -49,8 +51,8 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
       if (hasJoined ? !isAlone() : errors.length === 0) return
       const passedMs = clock.nowMs() - startedMs
       const level = passedMs < intervalMs ? 'info' : 'warn'
-      const error = hasJoined ? 'those that answered are gone again' : errors.join('; ')
-      log[level]('no LAN member could be joined', { addresses: addresses.join(','), error })
+      const error = hasJoined ? 'the members that responded have since left' : errors.join('; ')
+      log[level]('failed to join any LAN member', { addresses: addresses.join(','), error })
       if (passedMs >= (maxAttempts - 1) * intervalMs) return
       await pauses.pause(stop.signal)
     }
@@ -59,7 +61,7 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
     new Promise<void>((resolve) => {
       join(addresses, maxAttempts, resolve)
         .catch((error: unknown) => {
-          if (!stop.signal.aborted) log.warn('joining the LAN failed', { error: messageOf(error) })
+          if (!stop.signal.aborted) log.warn('LAN join failed', { error: messageOf(error) })
         })
         .finally(resolve)
     })

@@ -1,12 +1,13 @@
 /**
- * Keeps the nodes of the catalog in line with the LAN pool. Each server registers its own address; the leader registers all
- * other nodes, and says of each node whether it is alive.
+ * Reconciles the catalog's nodes with the LAN gossip pool. Each server registers its own address. The leader registers
+ * all other nodes and maintains every node's `serfHealth` check.
  *
- * Looks at a member when gossip tells a change of it, and at everybody once a minute, when this server begins to lead, and
- * after a restore. Only the difference is written. The node of a member that left or was forgotten is removed. A node that
- * has been no member since this process began is not taken for gone: the pool of an earlier process may not be found again
- * yet. Such a node is unreachable after a while, and removed when a failed member would be, however often the servers are
- * restarted meanwhile.
+ * A member is reconciled when gossip reports a change. A full resync runs once a minute, on becoming leader, and after
+ * a restore. Only differences are written. The node of a member that left or was reaped is deregistered.
+ *
+ * A node that has not been a member since this process started is not assumed to be gone, because the pool may not have
+ * re-formed yet. It is marked unreachable after a while, and deregistered when a failed member would be, even if the
+ * servers restart in between.
  */
 import { type Clock, foldCase, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DeregisterRequest, type Node } from '#codec'
@@ -27,14 +28,17 @@ import {
 const FULL_INTERVAL_MS = 60_000
 const SETTLE_MS = 10
 const RETRY_MS = 1_000
-/** Members that are looked at before others have their turn on this thread. */
+/** Members reconciled per batch, before yielding to the event loop. */
 const AT_ONCE = 100
-/** How long a node of the catalog may be missing in the pool before it counts as failed. */
+/** How long a catalog node may be missing from the pool before it is marked as failed. */
 const MISSING_PATIENCE_MS = 30_000
-/** How long a leader must have missed a node itself, even where an earlier leader has missed it for long. */
+/**
+ * How long the current leader must itself see a node missing before removing it, even if an earlier leader marked it
+ * long ago.
+ */
 const RETURN_PATIENCE_MS = 10 * 60_000
 
-/** Who we are, and how long a node that nobody reaches is remembered. */
+/** This server's node, and how long an unreachable node is retained. */
 export interface ReconcileOptions {
   readonly own: OwnNode
   readonly reconnectTimeoutMs: number
@@ -55,11 +59,11 @@ export class MemberReconcile {
   readonly #reconnectTimeoutMs: number
   readonly #dependencies: ReconcileDependencies
   #cancelEvents: () => void = () => {}
-  /** Names that gossip told a change of, or that are to be tried again. */
+  /** Work queue: members that changed in gossip or need a retry. */
   #changed = new Set<string>()
-  /** Folded name → the member that this process last saw with it, also after it was forgotten. */
+  /** Maps a case-folded name to the member last seen with it by this process, even after that member was reaped. */
   readonly #seen = new Map<string, string>()
-  /** Nodes of the catalog that were never members since we lead, and since when. */
+  /** Catalog nodes that have not been members during this leadership term, and when each was first found missing. */
   readonly #missing = new Map<string, number>()
   #fullDueMs = 0
   #next: { readonly timer: Timer; readonly dueMs: number } | undefined
@@ -73,7 +77,7 @@ export class MemberReconcile {
     this.#dependencies = dependencies
   }
 
-  /** Resolves when this server is in the catalog; the others follow while it already works. */
+  /** Resolves once this server is in the catalog. Other members are reconciled in the background. */
   async start({ leading }: { readonly leading: boolean }): Promise<void> {
     this.#leading = leading
     const { lan, state } = this.#dependencies
@@ -94,7 +98,7 @@ export class MemberReconcile {
     this.#wake(SETTLE_MS)
   }
 
-  /** Looks after all members until the returned function is called. */
+  /** Reconciles all members until the returned function is called. */
   lead(): () => void {
     if (!this.#leading) {
       this.#leading = true
@@ -117,7 +121,7 @@ export class MemberReconcile {
     this.#wake(SETTLE_MS)
   }
 
-  /** Sets the next run, unless one comes sooner; while one goes on, its end sets the next. */
+  /** Schedules the next run, unless one is due sooner. A run in progress schedules its own successor. */
   #wake(delayMs: number): void {
     const { clock } = this.#dependencies
     const dueMs = clock.nowMs() + delayMs
@@ -137,7 +141,7 @@ export class MemberReconcile {
     this.#wake(!worked ? RETRY_MS : this.#changed.size > 0 ? 0 : untilFullMs)
   }
 
-  /** @returns whether all is in the catalog now */
+  /** Runs a full resync. @returns whether every member was reconciled */
   async #lookAtAll(): Promise<boolean> {
     const { clock } = this.#dependencies
     this.#fullDueMs = clock.nowMs() + FULL_INTERVAL_MS
@@ -145,7 +149,7 @@ export class MemberReconcile {
     let worked = true
     for (let at = 0; at < names.length && !this.#stopped; at += AT_ONCE) {
       if (at > 0) await sleep(clock, 0)
-      // Members that change meanwhile need not wait for the end.
+      // Handle queued changes between batches, so that they do not wait for the full resync.
       worked = (await this.#attendChanged()) && worked
       worked = (await this.#attend(names.slice(at, at + AT_ONCE))) && worked
     }
@@ -153,8 +157,8 @@ export class MemberReconcile {
   }
 
   /**
-   * Members that are present, then those that have left and nodes that are only in the catalog. Forgets what was noted of
-   * other names.
+   * Returns the present members, followed by departed members and catalog-only nodes. Also drops the tracking state of
+   * all other names.
    */
   #allNames(): readonly string[] {
     const members = this.#dependencies.lan.members()
@@ -176,10 +180,10 @@ export class MemberReconcile {
   }
 
   /**
-   * Brings the nodes of these names in line. Those that are there come first: one may bring along what was registered under
-   * the name of another, which has gone.
+   * Reconciles the named nodes. Present members go first, because one may take over registrations from a departed
+   * member's name.
    *
-   * @returns whether all is in the catalog now; one that is refused keeps no other out, and is tried again
+   * @returns whether all succeeded. A failure does not block other nodes and is retried.
    */
   async #attend(names: readonly string[]): Promise<boolean> {
     const { lan, log } = this.#dependencies
@@ -202,7 +206,7 @@ export class MemberReconcile {
     const [node] = refused
     if (node === undefined) return true
     const fields = { node, nodes: refused.length, error: messageOf(reason) }
-    log.warn('the catalog could not be brought in line with the LAN pool, trying again', fields)
+    log.warn('failed to reconcile the catalog with the LAN pool, retrying', fields)
     return false
   }
 
@@ -210,10 +214,10 @@ export class MemberReconcile {
     const member = this.#dependencies.lan.member(name)
     const isOurs = foldCase(name) === foldCase(this.#own.name)
     if (!this.#leading && !isOurs) return
-    // A leaving member will soon have left, or was called so by mistake: until then nothing changes for its services.
+    // A leaving member either leaves soon or was marked by mistake. Until then, its services are unchanged.
     if (member?.status === 'leaving') return
     if (member && isPresent(member)) return this.#register(member)
-    // A server that is leaving would take its own services out of what its next start resumes from.
+    // Never deregister this server's own node: its next start restores its services from the catalog.
     if (!isOurs) await this.#removeGone(name, member)
   }
 
@@ -232,9 +236,9 @@ export class MemberReconcile {
   }
 
   /**
-   * Gives a node of the catalog the ID of the member that bears its name now: an agent that was installed anew has
-   * another one. The pool has decided that already, and lets nobody take the name of a member that lives elsewhere; the
-   * catalog would refuse the change, and with it all that gossip says of the member, its death included.
+   * Updates a catalog node's ID to match the member that now has its name, as after an agent reinstall. Gossip has
+   * already accepted the change, and never lets a member take a live member's name. The catalog would otherwise reject
+   * the registration, and with it every later status change, including failure.
    */
   async #handOver({ name, tags }: Member): Promise<void> {
     const { state, log } = this.#dependencies
@@ -244,19 +248,23 @@ export class MemberReconcile {
     if (before === undefined || !isAnother(before)) return
     await state.write((tx) => {
       const node = tx.nodes.get(name)
-      // A machine that was renamed has a node already; the registration moves what is on it.
+      // A renamed host already has a node with this ID. The registration will move its services and checks.
       const isElsewhere = tx.nodes.byId(id) !== undefined
       if (node !== undefined && isAnother(node)) tx.putNode({ ...node, ID: isElsewhere ? '' : id })
     })
-    log.info('a member has a new node ID, as after its agent was installed anew', { node: name, id, before: before.ID })
+    log.info('member has a new node ID, probably because its agent was reinstalled', {
+      node: name,
+      id,
+      before: before.ID,
+    })
   }
 
-  /** Removes the node of a member that is none any more, where gossip had it at all. */
+  /** Deregisters a node that is no longer a member, if it was ever managed by gossip. */
   async #removeGone(name: string, member: Member | undefined): Promise<void> {
     const { lan, state, endpoints, log } = this.#dependencies
     const key = foldCase(name)
     const seen = this.#seen.get(key)
-    // The name lives on in another spelling.
+    // A live member may have the same name in a different case.
     const namesake = seen === undefined || seen === name ? undefined : lan.member(seen)
     if (namesake && isPresent(namesake)) return
     const read = state.read((tx) => ({ node: tx.nodes.get(name), health: tx.checks.get(name, SERF_HEALTH) })).value
@@ -267,15 +275,15 @@ export class MemberReconcile {
     const patienceMs = Math.min(RETURN_PATIENCE_MS, this.#reconnectTimeoutMs)
     const goneMs = Math.max(missingMs, wallMs - (notedMs ?? wallMs))
     if (goneMs >= this.#reconnectTimeoutMs && missingMs >= patienceMs) {
-      log.info('removing a node that is no member any more', { node: name })
+      log.info('deregistering a node that is no longer a member', { node: name })
       await endpoints.call(catalog.deregister, DeregisterRequest.of({ Node: name }), { internal: true })
     } else if (missingMs >= MISSING_PATIENCE_MS && notedMs === undefined) {
-      log.warn('a node of the catalog is not found in the LAN pool', { node: name })
+      log.warn('catalog node not found in the LAN pool', { node: name })
       await endpoints.call(catalog.register, unreachable(read.node, wallMs - missingMs), { internal: true })
     }
   }
 
-  /** How long the catalog has had a node, since we lead, that was no member since this process began. */
+  /** Returns how long, in this leadership term, the catalog has had a node that this process never saw as a member. */
   #missingMs(key: string): number {
     const nowMs = this.#dependencies.clock.nowMs()
     const sinceMs = this.#missing.get(key) ?? nowMs

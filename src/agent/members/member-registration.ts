@@ -1,6 +1,6 @@
 /**
- * What a member of the LAN pool is to look like in the catalog: a node with a `serfHealth` check, and a server also the
- * service "consul". Pure.
+ * Builds the desired catalog registration of a LAN pool member: a node with a `serfHealth` check, plus the "consul"
+ * service for a server. No I/O.
  *
  * Source: docs/protocol/federation.md §6; test/vectors/http.json.
  */
@@ -12,11 +12,11 @@ import type { Member } from '#gossip'
 import type { ReadTx } from '#state'
 
 export const SERF_HEALTH = 'serfHealth'
-/** The service that every server is. */
+/** The service under which every server is registered. */
 export const SERVER_SERVICE = 'consul'
 const UUID = /^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$/i
 
-/** What this server says of itself beyond gossip: the other nodes' own agents do the same for theirs. */
+/** This server's node fields that gossip does not carry. Other agents register these fields for their own nodes. */
 export interface OwnNode {
   readonly name: string
   readonly address: string
@@ -48,20 +48,19 @@ function consulService(member: Member): NodeService | null {
 }
 
 /**
- * Returns how a server that does not lead registers itself: without its health and the service "consul", which the
- * leader writes.
+ * Returns a follower's own registration. It omits the health check and the "consul" service, which the leader writes.
  */
 export function ownRegistration(member: Member, own: OwnNode): RegisterRequest {
   return { ...registrationOf(member, own, undefined), Service: null, Check: null }
 }
 
-/** The node ID that a member says it has; "" where it says none. */
+/** Returns the node ID in a member's tags, or "" if there is no valid ID. */
 export function idOf(tags: Member['tags']): string {
   const id = tags.id ?? ''
   return UUID.test(id) ? id.toLowerCase() : ''
 }
 
-/** The registration of a member that is in the pool, alive or not. */
+/** Returns the registration of a pool member, whether alive or failed. */
 export function registrationOf(member: Member, own: OwnNode, registered: Node | undefined): RegisterRequest {
   const alive = member.status === 'alive'
   const ours = member.name === own.name
@@ -72,14 +71,14 @@ export function registrationOf(member: Member, own: OwnNode, registered: Node | 
     Address: ours ? own.address : member.address,
     TaggedAddresses: ours ? own.taggedAddresses : null,
     NodeMeta: ours ? own.meta : null,
-    // What a node says of itself (addresses by tag, meta) comes from its own agent and is left alone here.
+    // Do not overwrite another node's tagged addresses and metadata, which its own agent maintains.
     SkipNodeUpdate: !ours && registered?.ID === id && registered.Address === member.address,
     Service: alive ? consulService(member) : null,
     Check: healthOf(member.name, alive),
   })
 }
 
-/** The check that says whether gossip reaches a node. */
+/** Builds the `serfHealth` check, which reflects gossip reachability. */
 function healthOf(Node: string, alive: boolean): HealthCheck {
   return HealthCheck.of({
     Node,
@@ -92,19 +91,19 @@ function healthOf(Node: string, alive: boolean): HealthCheck {
 
 const MISSING_SINCE = 'not found in the LAN pool since '
 
-/** The registration that marks a node as unreachable and notes since when, for later leaders; it changes nothing else. */
+/** Returns a registration that only marks a node as unreachable, and records since when for later leaders. */
 export function unreachable({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
   const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE}${new Date(sinceWallMs).toISOString()}` }
   return RegisterRequest.of({ Node, ID, Address, SkipNodeUpdate: true, Check })
 }
 
-/** Since when a node was noted as unreachable, wall time; undefined where it was not. */
+/** Returns the wall-clock time since which a node has been marked unreachable, or undefined. */
 export function missingSinceMs({ Notes }: HealthCheck): number | undefined {
   const sinceMs = Notes.startsWith(MISSING_SINCE) ? Date.parse(Notes.slice(MISSING_SINCE.length)) : Number.NaN
   return Number.isNaN(sinceMs) ? undefined : sinceMs
 }
 
-/** Whether the catalog holds all that a registration says. */
+/** Whether the catalog already matches a registration. */
 export function isHeld(tx: ReadTx, request: RegisterRequest): boolean {
   const { Node, Service, Check } = request
   const node = tx.nodes.get(Node)

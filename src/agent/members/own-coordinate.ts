@@ -1,4 +1,6 @@
-/** Keeps this node's network coordinate in the catalog, for `near` and `rtt`; with `disable_coordinates` it is not used. */
+/**
+ * Publishes this node's network coordinate to the catalog, for `near` and `rtt`. Not used with `disable_coordinates`.
+ */
 import { type Clock, type Logger, messageOf } from '#base'
 import { CoordinateUpdateRequest } from '#codec'
 import { coordinate, type Endpoints } from '#endpoints'
@@ -14,14 +16,14 @@ export interface CoordinateDependencies {
   readonly log: Logger
 }
 
-/** Begins to write it. @returns what ends that */
+/** Starts publishing the coordinate periodically. @returns a function that stops it */
 export function publishCoordinate(node: string, { endpoints, lan, clock, log }: CoordinateDependencies): () => void {
   const publish = async () => {
     try {
       const update = CoordinateUpdateRequest.of({ Node: node, Coord: lan.coordinate() })
       await endpoints.call(coordinate.update, update, { internal: true })
     } catch (error) {
-      log.debug('the coordinate was not published', { error: messageOf(error) })
+      log.debug('failed to publish the network coordinate', { error: messageOf(error) })
     }
   }
   const first = clock.after(FIRST_COORDINATE_MS, () => void publish())

@@ -1,39 +1,39 @@
 /**
- * Alias checks: as healthy as the service or node they stand for, here or elsewhere in the datacenter. Pure.
+ * Evaluates alias checks, which mirror the health of another service or node on this agent or elsewhere in the
+ * datacenter. No I/O.
  *
- * An alias of what has aliases itself takes the state of what these stand for in the end, so that aliases that point at
- * each other, or at themselves, hold nobody critical.
+ * Nested aliases are resolved to their final targets, so that a cycle of aliases cannot keep a service critical.
  */
 
 import type { ProbeResult } from '#checks'
 import type { HealthCheck } from '#codec'
 
-/** Outputs of aliases of aliases grow by each of them, up to this. */
+/** Output limit. Each level of nested aliases adds to the output. */
 const MAX_ALIAS_OUTPUT_CHARACTERS = 16_384
 const RANK = { passing: 0, warning: 1, critical: 2 } as const
 
-/** How far aliases of aliases are followed; further on, an alias counts with the state that it has. */
+/** Maximum depth of nested aliases to resolve. Beyond it, an alias's current status is used. */
 const MAX_DEPTH = 64
 
-/** What an alias stands for. `node` "": this agent's. `service` "": the node itself. */
+/** The target of an alias. An empty `node` means this agent's node, and an empty `service` means the node itself. */
 export interface AliasTarget {
   readonly node: string
   readonly service: string
 }
 
 export interface AliasView {
-  /** The target's checks and those of its node; undefined when there is no such service. */
+  /** Returns the checks of the target and its node, or undefined if the service does not exist. */
   checks(target: AliasTarget): readonly HealthCheck[] | undefined
-  /** What a check of this agent stands for, when it is an alias. */
+  /** Returns the target of a local check, if it is an alias. */
   aliasOf(check: HealthCheck, target: AliasTarget): AliasTarget | undefined
 }
 
-/** The state that the alias `id` takes. */
+/** Computes the status of the alias check `id`. */
 export function aliasState(id: string, target: AliasTarget, view: AliasView): ProbeResult {
   return evaluate(target, view, new Set([id]), 0)
 }
 
-/** @param seen - aliases that count already: the worst of all is the same, however often each is looked at */
+/** @param seen - aliases already evaluated; visiting one again cannot change the worst status */
 function evaluate(target: AliasTarget, view: AliasView, seen: Set<string>, depth: number): ProbeResult {
   const checks = view.checks(target)
   if (checks === undefined) {

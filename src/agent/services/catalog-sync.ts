@@ -1,10 +1,10 @@
 /**
- * Keeps the catalog equal to this agent's services and checks: at once after each change, fully after a restore
- * and once a minute.
+ * Anti-entropy: syncs this agent's services and checks to the catalog. Each change is synced immediately, and a full
+ * sync runs after a restore and once a minute.
  *
- * Changes that come together go in one pass, each service with its checks in one registration; only what differs is
- * written. What the catalog holds for this node and the agent does not know is removed, except what the server itself
- * writes there. What the catalog refuses is tried again, later each time, and holds up nothing else.
+ * Concurrent changes are batched into one pass, with one registration per service and its checks. Only differences are
+ * written. Catalog entries for this node that the agent does not know are removed, except those that the server itself
+ * maintains. A failed write is retried with backoff and does not block other services.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
@@ -15,20 +15,20 @@ import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
 import { servicesError } from './errors.ts'
 
 const FULL_INTERVAL_MS = 60_000
-/** Short at first, because until one succeeds the datacenter does not know of a service or its health. */
+/** Backoff starts short, because the datacenter does not know about a service or its health until a sync succeeds. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 15_000 }
-/** Registrations that are under way at the same time. */
+/** Maximum number of concurrent registrations. */
 const PARALLEL = 32
-/** In one registration: with the longest outputs it still is one transaction of the store. */
+/** Small enough that a registration fits in one store transaction, even with the longest outputs. */
 const CHECKS_PER_SYNC_REQUEST = 16
 
-/** The agent's own records, which the catalog is to have. */
+/** The agent's local state, which is the source of truth for the catalog. */
 export interface LocalRecords {
   services(): readonly NodeService[]
   service(id: string): NodeService | undefined
   checksOf(serviceId: string): readonly HealthCheck[]
   check(id: string): HealthCheck | undefined
-  /** A changed output of this check waits: alone it is no reason to write. */
+  /** Whether an output change of this check is being debounced, and so does not trigger a write by itself. */
   isOutputDeferred(checkId: string): boolean
 }
 
@@ -39,17 +39,17 @@ export interface SyncDependencies {
   readonly random: Random
   readonly log: Logger
   readonly records: LocalRecords
-  /** The catalog's tags of a service that lets others override them. */
+  /** Receives the catalog's tags for a service with `EnableTagOverride`. */
   readonly onTags: (serviceId: string, tags: readonly string[]) => void
 }
 
-/** Why a service is looked at: what it says itself has changed, or only its checks. */
+/** Why a service needs syncing: its own definition changed, or only its checks did. */
 type Reason = 'service' | 'checks'
 
 export class CatalogSync {
   readonly #node: string
   readonly #dependencies: SyncDependencies
-  /** Service IDs to look at; "" stands for the node's own checks. */
+  /** Service IDs to sync. "" stands for the node-level checks. */
   #dirty = new Map<string, Reason>()
   #full = true
   #timer: Timer | undefined
@@ -60,7 +60,9 @@ export class CatalogSync {
   readonly #backoff: Backoff
   #forget = () => {}
   #stopped = false
-  /** Local records and what the catalog held when both were last found equal: neither changes without a new object. */
+  /**
+   * Memoizes which local records were found equal to which catalog records. Both are immutable, so identity is enough.
+   */
   readonly #equal = new WeakMap<object, object>()
 
   constructor(node: string, dependencies: SyncDependencies) {
@@ -69,7 +71,7 @@ export class CatalogSync {
     this.#backoff = new Backoff(RETRY, dependencies)
   }
 
-  /** Resolves after the first full pass, whether it worked or not. */
+  /** Resolves after the first full sync, whether or not it succeeded. */
   start(): Promise<void> {
     const all = () => {
       this.#full = true
@@ -90,7 +92,7 @@ export class CatalogSync {
     return this.#pass
   }
 
-  /** A service, its checks, or (with "") a check of the node has changed. Resolves when that was tried. */
+  /** Marks a service or its checks as changed ("" for node-level checks). Resolves after the sync attempt. */
   changed(serviceId: string, change: Reason = 'checks'): Promise<void> {
     if (this.#dirty.get(serviceId) !== 'service') this.#dirty.set(serviceId, change)
     return this.#schedule()
@@ -132,7 +134,7 @@ export class CatalogSync {
 
   #retry(failed: ReadonlyMap<string, unknown>): void {
     const [[id = '', error] = []] = failed
-    this.#dependencies.log.warn('the catalog could not be brought in line with this agent, trying again', {
+    this.#dependencies.log.warn('failed to sync local services to the catalog, retrying', {
       ...(id === '' ? {} : { service: id }),
       error: messageOf(error),
     })
@@ -141,7 +143,7 @@ export class CatalogSync {
       this.#retryTimer = this.#dependencies.clock.after(this.#backoff.nextMs(), () => void this.#schedule())
   }
 
-  /** What is to be written, by service. @throws NODE_NOT_IN_CATALOG */
+  /** Computes the writes needed, by service. @throws NODE_NOT_IN_CATALOG */
   #tasks(full: boolean, dirty: ReadonlyMap<string, Reason>): readonly Task[] {
     return this.#dependencies.state.read((tx) => {
       if (!tx.nodes.get(this.#node)) throw servicesError('NODE_NOT_IN_CATALOG', { node: this.#node })
@@ -150,7 +152,7 @@ export class CatalogSync {
     }).value
   }
 
-  /** Every service ID that the catalog or this agent knows, and "". */
+  /** Yields "" and every service ID known to the catalog or this agent. */
   *#allIds(tx: ReadTx): Iterable<string> {
     yield ''
     for (const service of this.#dependencies.records.services()) yield service.ID
@@ -176,14 +178,14 @@ export class CatalogSync {
     return [...tasks, task(() => this.#register(serviceDiffers ? wanted : null, checks))]
   }
 
-  /** Tags that others may override come from the catalog, unless the service was just registered here. */
+  /** With `EnableTagOverride`, the catalog's tags win, unless the service was just registered on this agent. */
   #withHeldTags(service: NodeService, held: NodeService): NodeService {
     if (!service.EnableTagOverride || isDeepStrictEqual(service.Tags, held.Tags)) return service
     this.#dependencies.onTags(service.ID, held.Tags ?? [])
     return { ...service, Tags: held.Tags }
   }
 
-  /** Virtual addresses are the catalog's to fill in. */
+  /** Ignores virtual IPs, which the catalog assigns. */
   #sameService(local: NodeService, held: NodeService | undefined): boolean {
     if (held === undefined || this.#equal.get(local) === held) return held !== undefined
     const plain = (service: NodeService) => ({ ...withoutVirtualAddresses(service), CreateIndex: 0, ModifyIndex: 0 })
@@ -192,7 +194,7 @@ export class CatalogSync {
     return same
   }
 
-  /** Name and tags of the service are the catalog's to fill in. */
+  /** Ignores the service's name and tags, which the catalog fills in. */
   #sameCheck(local: HealthCheck, held: HealthCheck | undefined): boolean {
     if (held === undefined || this.#equal.get(local) === held) return held !== undefined
     const output = this.#dependencies.records.isOutputDeferred(local.CheckID) ? { Output: '' } : {}
@@ -224,12 +226,12 @@ export class CatalogSync {
 }
 
 interface Task {
-  /** The service that it is about. */
+  /** The service ID. */
   readonly id: string
   readonly run: () => Promise<void>
 }
 
-/** Runs every task, whatever becomes of the others; what failed is noted by service. */
+/** Runs all tasks with bounded concurrency, continuing after failures. Errors are recorded in `failed`, by service. */
 async function inParallel(tasks: readonly Task[], failed: Map<string, unknown>): Promise<void> {
   let next = 0
   const worker = async () => {

@@ -1,9 +1,10 @@
 /**
- * Runs the checks of an agent: probes at their interval, time limits of TTLs, and thresholds before a status counts.
+ * Schedules an agent's health checks: periodic probes, TTL expiry, and success and failure thresholds.
  *
- * Probes start soon after registration, then spread over their interval, and run a bounded number at a time, shared fairly
- * by services (probe-places.ts). Until the first one succeeds they come sooner than the interval says: a service is often
- * registered while it still starts. Alias checks are not run: they follow other checks (alias-checks.ts).
+ * The first probe runs soon after registration, and later probes are spread over the interval with jitter. Concurrency
+ * is bounded and shared fairly among services (probe-places.ts). Until the first success, probes run more often than
+ * the interval, because a service is often registered while it is still starting. Alias checks are not run here (see
+ * alias-checks.ts).
  */
 import { type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
 import {
@@ -20,21 +21,21 @@ import { LimitedLog } from '#net'
 import type { CheckSpec } from './definitions.ts'
 import { ProbePlaces } from './probe-places.ts'
 
-/** Probes that run at the same time, half of them of one service at most; further ones wait for a place. */
+/** Maximum concurrent probes, of which one service may use at most half. Further probes wait for a slot. */
 export const MAX_PROBES_AT_ONCE = 512
-/** Shortest time between two probes of a check. */
+/** Minimum interval between two probes of a check. */
 const MIN_INTERVAL_MS = 1_000
-/** The first probe runs within this, so that a service is seen healthy soon. */
+/** The first probe runs within this time, so that a healthy service is reported quickly. */
 const FIRST_PROBE_MS = 100
-/** A check that waits for a place for this long, or for its interval, is worth a warning. */
+/** A warning is logged if a check waits for a slot for this long, or for its whole interval. */
 const LONG_WAIT_MS = 60_000
-/** Until its first success a check is probed again after this part of the time that it has been tried for. */
+/** Until its first success, a check is retried after this fraction of the time since it started. */
 const EARLY_PAUSE_PART = 1 / 4
 
-/** What probes find on this machine. */
+/** The host environment that probes run in. */
 export interface ProbeMeans {
   readonly env: ProbeDependencies['env']
-  /** What the agent shows and trusts where a probe speaks TLS, as it is now. */
+  /** Returns the current client certificate and CA for TLS probes. */
   readonly identity?: () => ProbeDependencies['identity']
 }
 
@@ -49,12 +50,12 @@ export interface RunnerDependencies extends ProbeMeans {
 
 interface Running {
   readonly spec: CheckSpec
-  /** The same check as it is asked through a sidecar. */
+  /** The same check, routed through the sidecar's exposed port. */
   readonly detour: CheckSpec | undefined
   readonly stop: AbortController
   readonly startedMs: number
   timer: Timer | undefined
-  /** Whether the check runs at a moment of its own within its interval, as it does from its first success on. */
+  /** Whether the check runs at its own jittered offset within the interval, as it does after its first success. */
   isSpread: boolean
   successes: number
   failures: number
@@ -71,15 +72,15 @@ export class CheckRunner {
     this.#log = new LimitedLog(dependencies.log, dependencies.clock)
   }
 
-  /** Probes that run now. */
+  /** Number of probes in flight. */
   get probes(): number {
     return this.#places.taken
   }
 
   /**
-   * Begins, or begins anew with another definition.
+   * Starts a check, or restarts it with a new definition.
    *
-   * @param detour - the same check as it is asked through a sidecar
+   * @param detour - the same check, routed through the sidecar's exposed port
    */
   start(spec: CheckSpec, detour?: CheckSpec): void {
     this.stop(spec.id)
@@ -112,7 +113,7 @@ export class CheckRunner {
     for (const id of [...this.#running.keys()]) this.stop(id)
   }
 
-  /** A TTL check has been heard of. @param remainingMs - what is left of its time after a restart */
+  /** Resets a TTL check's timer after an update. @param remainingMs - the TTL that remains after a restart */
   touch(id: string, remainingMs?: number): void {
     const running = this.#running.get(id)
     if (running?.spec.kind !== 'ttl') return
@@ -143,8 +144,8 @@ export class CheckRunner {
     const waitMs = Math.min(LONG_WAIT_MS, Math.max(MIN_INTERVAL_MS, type.Interval / NS_PER_MS))
     running.timer = clock.after(waitMs, () => {
       const fields = { check: id, service: serviceId, waitedMs: waitMs, running: this.probes }
-      // One subject for all: when places are short, thousands may wait.
-      this.#log.warn('places', 'a check is not run when it should be: too many others are slow to answer', fields)
+      // Use one rate-limit key for all checks: when slots run out, thousands may be waiting.
+      this.#log.warn('places', 'health check delayed: too many other checks are slow to respond', fields)
     })
   }
 
@@ -166,7 +167,8 @@ export class CheckRunner {
         this.#log.warn(spec.id, message, { check: spec.id, ...fields })
       const dependencies = { clock, env, identity: identity?.(), signal: stop.signal, maxOutputBytes, warn }
       result = await PROBES[kind]((detour ?? spec).type, dependencies)
-      // Sidecars of earlier releases pass no checks on, nor does one that starts.
+      // Fall back to a direct probe: sidecars that are still starting, or are from earlier releases, do not proxy
+      // checks.
       if (detour && result.status === 'critical') {
         const direct = await PROBES[kind](spec.type, dependencies)
         if (direct.status !== 'critical') result = direct
@@ -178,17 +180,17 @@ export class CheckRunner {
     if (!stop.signal.aborted) {
       const wasSpread = running.isSpread
       this.#probeAfter(running, this.#pauseMs(running, result))
-      // Early probes that fail are all one failure: thresholds are meant for results that are an interval apart.
+      // Count all early failures as one, because thresholds assume results that are one interval apart.
       if (wasSpread || running.failures === 0 || result.status !== 'critical') this.#count(running, result)
     }
     this.#fillPlaces()
   }
 
   /**
-   * How long after a result the next probe runs.
+   * Returns the delay until the next probe.
    *
-   * Checks that came together, as at a start, would run together for ever: after its first success, or once it has been
-   * tried for long, each one's next run is brought forward at random.
+   * Checks registered together, as at startup, would otherwise stay synchronized. So after its first success, or after
+   * a long series of failures, each check's next run is brought forward by a random jitter.
    */
   #pauseMs(running: Running, result: ProbeResult): number {
     const intervalMs = Math.max(MIN_INTERVAL_MS, running.spec.type.Interval / NS_PER_MS)
@@ -199,7 +201,7 @@ export class CheckRunner {
     return MIN_INTERVAL_MS + this.#dependencies.random.int(Math.min(MAX_TIMER_MS, intervalMs - MIN_INTERVAL_MS + 1))
   }
 
-  /** Thresholds: a status counts after as many results in a row as the check asks for. */
+  /** Applies the thresholds: a status is reported only after the configured number of consecutive results. */
   #count(running: Running, result: ProbeResult): void {
     const { id, type } = running.spec
     if (result.status !== 'critical') {

@@ -1,8 +1,9 @@
 /**
- * The checks of this agent and the state of each.
+ * This agent's health checks and their current state.
  *
- * Results come from the runner and from users (TTL); alias checks follow at once. A change of status is told at once, a
- * changed output alone only now and then, so that a check which prints the time does not make the catalog move.
+ * Results come from the runner and from TTL updates, and alias checks are updated immediately. A status change is
+ * synced to the catalog immediately. An output-only change is debounced, so that a check that prints the time does not
+ * cause constant catalog writes.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock, Logger, Random, Timer } from '#base'
@@ -14,30 +15,33 @@ import { CheckRunner, type ProbeMeans } from './check-runner.ts'
 import { type CheckSpec, initialCheck } from './definitions.ts'
 import { type Detour, exposedAs, through } from './exposed-checks.ts'
 
-/** Who registered something: users through the API, or the configuration. */
+/** Where a registration came from: the HTTP API or the configuration. */
 export type Origin = 'http' | 'configuration'
 
-/** A check of this agent, with what is known of its state. */
+/** A local check with its current state. */
 export interface CheckEntry {
-  /** Undefined for maintenance. */
+  /** Undefined for a maintenance check. */
   readonly spec: CheckSpec | undefined
-  /** Where it is asked, unless at what it names. */
+  /** The sidecar address through which the check is probed, if it is exposed. */
   readonly detour?: Detour | undefined
   readonly origin: Origin
   record: HealthCheck
-  /** Monotonic; when the status became critical. */
+  /** Monotonic time at which the status became critical. */
   criticalSinceMs: number | undefined
-  /** Runs while a changed output waits to be told. */
+  /** Set while an output change is being debounced. */
   outputTimer: Timer | undefined
 }
 
 export interface LocalChecksOptions {
   readonly nodeName: string
-  /** `check_update_interval`: a changed output alone reaches the catalog only this often; a changed status at once. */
+  /**
+   * `check_update_interval`: minimum interval between catalog writes for output-only changes. Status changes are
+   * immediate.
+   */
   readonly checkUpdateIntervalMs: number
-  /** `check_output_max_size`: most that is kept of what any check answers; 4096 unless given. */
+  /** `check_output_max_size`: maximum stored output of any check. Default: 4096. */
   readonly checkOutputMaxBytes?: number
-  /** `discard_check_output`, as it is now: outputs are not kept at all. */
+  /** Returns the current value of `discard_check_output`. */
   readonly discardsOutput?: () => boolean
   readonly probes?: ProbeMeans
 }
@@ -49,7 +53,10 @@ export interface LocalChecksDependencies {
   readonly log: Logger
   readonly service: (id: string) => NodeService | undefined
   readonly detourOf: (spec: CheckSpec) => Detour | undefined
-  /** Checks of this service ("" of the node) have changed. `told`: the catalog is to know now. */
+  /**
+   * Called when a service's checks have changed ("" for node-level checks). If the second argument is true, the catalog
+   * must be synced now.
+   */
   readonly onChange: (serviceId: string, told: boolean) => void
 }
 
@@ -58,7 +65,7 @@ export class LocalChecks {
   readonly #dependencies: LocalChecksDependencies
   readonly #entries = new Map<string, CheckEntry>()
   readonly #byService = new Map<string, Map<string, CheckEntry>>()
-  /** Alias checks by the local service they stand for, "" for the node. */
+  /** Alias check IDs by their local target service, with "" for the node. */
   readonly #aliases = new Map<string, Set<string>>()
   readonly #runner: CheckRunner
   #cancelWatch: () => void = () => {}
@@ -93,8 +100,8 @@ export class LocalChecks {
   }
 
   /**
-   * Adds a check or puts it in the place of the one with its ID. The state that it has stays: `Status` of a definition
-   * is for new checks. One that is as before goes on running as if nothing happened.
+   * Adds a check or replaces the one with the same ID. An existing check keeps its status, because a definition's
+   * `Status` applies only to new checks. An unchanged check keeps running uninterrupted.
    */
   put(spec: CheckSpec, origin: Origin): void {
     const before = this.#entries.get(spec.id)
@@ -125,14 +132,14 @@ export class LocalChecks {
     if (entry && spec.kind === 'alias') this.#follow(spec.id, entry)
   }
 
-  /** The checks of a service may be asked elsewhere than before. */
+  /** Re-evaluates whether a service's checks are probed through its sidecar. */
   detoursChanged(serviceId: string): void {
     for (const { spec, detour, origin } of this.ofService(serviceId)) {
       if (spec && !isDeepStrictEqual(this.#dependencies.detourOf(spec), detour)) this.put(spec, origin)
     }
   }
 
-  /** Adds a check that is not run: maintenance (maintenance.ts). */
+  /** Adds a check that is never run, for maintenance mode (maintenance.ts). */
   putRecord(record: HealthCheck): void {
     const before = this.#entries.get(record.CheckID)
     if (before && isDeepStrictEqual(before.record, record)) return
@@ -153,7 +160,10 @@ export class LocalChecks {
     this.#changed(entry.record.ServiceID)
   }
 
-  /** A service has come, gone, or changed: its checks carry its name and tags, aliases depend on it. */
+  /**
+   * Updates the checks after a service was added, removed or changed. Checks carry the service's name and tags, and
+   * aliases depend on it.
+   */
   serviceChanged(id: string): void {
     const service = this.#dependencies.service(id)
     for (const entry of this.ofService(id)) {
@@ -164,23 +174,23 @@ export class LocalChecks {
     this.#changed(id)
   }
 
-  /** What a check found, or was told. @returns whether that changed its status */
+  /** Records a probe result or TTL update. @returns whether the status changed */
   report(id: string, result: ProbeResult): boolean {
     const entry = this.#entries.get(id)
     if (!entry) return false
     const turned = entry.record.Status !== result.status
     if (!this.#set(entry, result)) return false
-    if (turned) this.#dependencies.log.info('check is now', { check: id, status: result.status })
+    if (turned) this.#dependencies.log.info('check status changed', { check: id, status: result.status })
     this.#changed(entry.record.ServiceID, turned)
     return turned
   }
 
-  /** A TTL check has been heard of. */
+  /** Resets a TTL check's timer. */
   touch(id: string): void {
     this.#runner.touch(id)
   }
 
-  /** The state of a TTL check from before a restart, which has this much of its time left. */
+  /** Restores a TTL check's state after a restart, with its remaining TTL. */
   restore(id: string, result: ProbeResult, remainingMs: number): void {
     const entry = this.#entries.get(id)
     if (entry?.spec?.kind !== 'ttl') return
@@ -190,8 +200,8 @@ export class LocalChecks {
   }
 
   /**
-   * The state that the catalog holds of checks from before a restart: it counts until the first probe has answered, or a
-   * TTL is over once more, so that a restart of the agent makes no healthy service critical.
+   * Restores check states from the catalog after a restart. Each applies until the first probe result or the next TTL
+   * expiry, so that an agent restart does not make a healthy service critical.
    */
   resume(records: readonly HealthCheck[]): void {
     for (const { CheckID, Type, ServiceID, Status, Output } of records) {
@@ -199,13 +209,16 @@ export class LocalChecks {
       const kind = entry?.spec?.kind
       if (!entry || kind === 'alias' || kind !== Type) continue
       if (entry.record.ServiceID !== ServiceID || !isStatus(Status)) continue
-      // Nobody could report while the agent was away.
+      // Restart the TTL: the application could not report while the agent was down.
       if (kind === 'ttl') this.#runner.touch(CheckID)
       if (this.#set(entry, { status: Status, output: Output })) this.#changed(ServiceID)
     }
   }
 
-  /** IDs of services with a check that has been critical for longer than it allows, each with the check. */
+  /**
+   * Returns the services that have been critical for longer than `DeregisterCriticalServiceAfter`, each with the
+   * check's ID.
+   */
   overdue(minimumMs: number): ReadonlyMap<string, string> {
     const nowMs = this.#dependencies.clock.nowMs()
     const services = new Map<string, string>()
@@ -226,7 +239,10 @@ export class LocalChecks {
     if (target !== undefined) this.#aliases.set(target, (this.#aliases.get(target) ?? new Set()).add(CheckID))
   }
 
-  /** @param next - the record that replaces it, at its place in the order where the service is the same */
+  /**
+   * Removes an entry from the indexes. @param next - its replacement, which keeps the position if the service is the
+   * same
+   */
   #take(entry: CheckEntry, next?: HealthCheck): void {
     const { CheckID, ServiceID } = entry.record
     if (!next) this.#entries.delete(CheckID)
@@ -268,7 +284,10 @@ export class LocalChecks {
     })
   }
 
-  /** Tells of a change and of the aliases that follow from it. Each takes its final state at once: none changes twice. */
+  /**
+   * Reports a change and updates the dependent aliases. Each alias goes straight to its final state, so none changes
+   * twice.
+   */
   #changed(serviceId: string, told = true): void {
     this.#dependencies.onChange(serviceId, told)
     const names = serviceId === '' ? [...this.#aliases.keys()] : [serviceId]
@@ -312,7 +331,7 @@ export class LocalChecks {
     return target && !this.#isElsewhere(target.node) ? target.service : undefined
   }
 
-  /** Follows the checks of other nodes that aliases stand for. */
+  /** Watches the checks of other nodes that aliases refer to. */
   #watchNodes(): void {
     this.#cancelWatch()
     const elsewhere = this.entries().filter(

@@ -1,6 +1,6 @@
 /**
- * From what users define to what the agent holds: services with their addresses filled in, sidecars written out, checks
- * with their IDs. Pure.
+ * Normalizes service and check definitions: fills in addresses, expands sidecar definitions and assigns check IDs. No
+ * I/O.
  */
 import { checksOf } from '#api'
 import { formatDuration } from '#base'
@@ -19,31 +19,34 @@ import {
 import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
 import { servicesError } from './errors.ts'
 
-/** Ports that sidecars without one get. */
+/** The range from which sidecars without a port are assigned one. */
 export const SIDECAR_PORTS = { first: 21_000, last: 21_255 } as const
 const SIDECAR_CHECK_NS = 10e9
 const MAX_ID_CHARACTERS = 1_024
-/** A service that is renamed or removed is one transaction with its checks. */
+/** Bounded because renaming or removing a service, with all its checks, must fit in one transaction. */
 export const MAX_CHECKS_PER_SERVICE = 100
 
-/** A check as the agent runs it. */
+/** A normalized check definition. */
 export interface CheckSpec {
   readonly id: string
   readonly kind: CheckKind
   readonly serviceId: string
   readonly type: AgentCheckType
-  /** Registered by itself, not in a service's definition: its record then has its times even where they are 0. */
+  /**
+   * Set if the check was registered separately from a service. Its record then shows its interval and timeout even if
+   * they are 0.
+   */
   readonly alone?: true
 }
 
-/** The definition with the port that is called where none is named, where it has several. */
+/** Sets `Port` to the default port of a multi-port service. */
 export function withDefaultPort(definition: AgentServiceDefinition): AgentServiceDefinition {
   const ports = definition.Ports ?? []
   const { Port } = ports.find((each) => each.Default) ?? ports[0] ?? definition
   return Port === definition.Port ? definition : { ...definition, Port }
 }
 
-/** The record of a service that a definition makes. */
+/** Converts a service definition to its catalog record. */
 export function nodeServiceOf(definition: AgentServiceDefinition): NodeService {
   const { Address, Port } = definition
   return NodeService.of({
@@ -65,14 +68,14 @@ export function nodeServiceOf(definition: AgentServiceDefinition): NodeService {
   })
 }
 
-/** An upstream whose kind is not said is a service. */
+/** Defaults each upstream's destination type to `service`. */
 function proxyOf(proxy: ConnectProxyConfig): ConnectProxyConfig {
   if (proxy.Upstreams === null) return proxy
   const Upstreams = proxy.Upstreams.map((each) => ({ ...each, DestinationType: each.DestinationType || 'service' }))
   return { ...proxy, Upstreams }
 }
 
-/** An IP address of a service stands also under the tags of its family. */
+/** Adds a service's IP address under the `lan_` and `wan_` tags for its address family. */
 function taggedAddresses(
   given: Readonly<Record<string, ServiceAddress>> | null,
   address: string,
@@ -85,10 +88,10 @@ function taggedAddresses(
 }
 
 /**
- * The sidecar that a definition asks for, as a definition of its own; undefined when it asks for none.
+ * Expands `Connect.SidecarService` into a full service definition. Returns undefined if there is none.
  *
- * @param takenPorts - ports of other services of this agent
- * @param portBefore - the one that this sidecar had so far; it is kept where none is asked for
+ * @param takenPorts - the ports of this agent's other services
+ * @param portBefore - the sidecar's previous port, which is reused if the definition specifies none
  * @throws SIDECAR_PORTS_USED_UP, NESTED_SIDECAR; JSON_ codes of #codec
  */
 export function sidecarOf(
@@ -129,7 +132,9 @@ export function sidecarOf(
   })
 }
 
-/** Where the sidecar finds its service: on a Unix socket where there is one, else at what is given of address and port. */
+/**
+ * Returns where the sidecar reaches its application: the Unix socket if there is one, otherwise the address and port.
+ */
 function localService(proxy: ConnectProxyConfig, { SocketPath, Port }: AgentServiceDefinition) {
   if (proxy.LocalServiceSocketPath !== '') return {}
   if (SocketPath !== '') return { LocalServiceSocketPath: SocketPath }
@@ -148,7 +153,7 @@ export function withoutSidecar(definition: AgentServiceDefinition): AgentService
   return { ...definition, Connect: { ...definition.Connect, SidecarService: null } }
 }
 
-/** The definition with the sidecar that another one asks for. */
+/** Copies the sidecar definition from another service definition. */
 export function withSidecarOf(
   definition: AgentServiceDefinition,
   { Connect }: AgentServiceDefinition,
@@ -157,7 +162,7 @@ export function withSidecarOf(
   return { ...definition, Connect: { Native: definition.Connect?.Native ?? false, SidecarService } }
 }
 
-/** The definition with the port that its sidecar was given, so that it has the same one after a restart. */
+/** Pins the sidecar's assigned port in the definition, so that it stays the same after a restart. */
 export function withSidecarPort(definition: AgentServiceDefinition, port: number | undefined): AgentServiceDefinition {
   const asked = definition.Connect?.SidecarService
   if (!definition.Connect || !asked || port === undefined) return definition
@@ -181,22 +186,22 @@ function defaultSidecarChecks(id: string, host: string, port: number): readonly 
   ]
 }
 
-/** IDs that a server registers for itself, and that nobody else may take. */
+/** IDs that are reserved for the server's own registrations. */
 const OWN_IDS = { service: SERVER_SERVICE, check: SERF_HEALTH } as const
 
-/** A record's ID becomes part of a key in the catalog. @throws ID_INVALID, ID_RESERVED */
+/** Validates an ID, which becomes part of a catalog key. @throws ID_INVALID, ID_RESERVED */
 function checkId(kind: keyof typeof OWN_IDS, id: string): void {
   if (id === OWN_IDS[kind]) throw servicesError('ID_RESERVED', { kind, id })
   if (id.length > MAX_ID_CHARACTERS || id.includes('\0')) throw servicesError('ID_INVALID', { kind, id })
 }
 
-/** Refuses a service that would have more checks than one may have. @throws TOO_MANY_CHECKS */
+/** Rejects a service that would exceed the limit on checks. @throws TOO_MANY_CHECKS */
 export function limitChecks(service: string, checks: number): void {
   if (service === '' || checks <= MAX_CHECKS_PER_SERVICE) return
   throw servicesError('TOO_MANY_CHECKS', { service, checks, limit: MAX_CHECKS_PER_SERVICE })
 }
 
-/** The checks of a service's definition. @throws ID_INVALID, ID_RESERVED, TOO_MANY_CHECKS */
+/** Returns the checks in a service definition. @throws ID_INVALID, ID_RESERVED, TOO_MANY_CHECKS */
 export function serviceChecks(definition: AgentServiceDefinition): readonly CheckSpec[] {
   const serviceId = definition.ID || definition.Name
   const types = checksOf(definition)
@@ -211,7 +216,7 @@ export function serviceChecks(definition: AgentServiceDefinition): readonly Chec
   }))
 }
 
-/** A check on its own. @throws ID_INVALID, ID_RESERVED */
+/** Normalizes a check that is registered separately from a service. @throws ID_INVALID, ID_RESERVED */
 export function ownCheck(definition: AgentCheckDefinition): CheckSpec {
   checkId('check', definition.ID || definition.CheckID || definition.Name)
   return {
@@ -223,7 +228,7 @@ export function ownCheck(definition: AgentCheckDefinition): CheckSpec {
   }
 }
 
-/** The check's record before it first ran. */
+/** Returns a check's record before its first run. */
 export function initialCheck(spec: CheckSpec, node: string, service: NodeService | undefined): HealthCheck {
   const { type, kind, alone = false } = spec
   const duration = (ns: number) => (alone || (isProbed(kind) && ns > 0) ? formatDuration(ns) : '')

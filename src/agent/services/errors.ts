@@ -1,6 +1,6 @@
 /**
- * What is wrong with a request about this agent's services and checks, or with the files that keep them. The first four
- * texts are what Consul's clients see.
+ * Errors about this agent's services and checks, and about the files that persist them. The first four messages match
+ * Consul's, because clients depend on them.
  */
 import { errorTable } from '#base'
 
@@ -26,52 +26,54 @@ export const servicesError = errorTable({
   PROGRAMS_NEED_RESTART: {
     status: 500,
     message: ({ name }: { name: string }) =>
-      `Load "${name}": its check runs a program, and this agent was started without "enable_local_script_checks"`,
-    hint: () => 'restart the agent: the setting takes effect at a start only',
+      `Cannot load "${name}": it has a script check, but this agent was started without "enable_local_script_checks"`,
+    hint: () => 'restart the agent: this setting cannot be reloaded',
   },
   SIDECAR_PORTS_USED_UP: {
     status: 500,
     message: ({ service, first, last }: { service: string; first: number; last: number }) =>
-      `Register sidecar of "${service}": all ports from ${first} to ${last} are taken`,
-    hint: () => 'give Connect.SidecarService a Port',
+      `Cannot register the sidecar of "${service}": all ports from ${first} to ${last} are in use`,
+    hint: () => 'set a Port in Connect.SidecarService',
   },
   NODE_NOT_IN_CATALOG: {
     status: 500,
-    message: ({ node }: { node: string }) => `Write services of node "${node}": the catalog does not have it now`,
-    hint: () => 'nothing: it comes back with the next look at the members',
+    message: ({ node }: { node: string }) =>
+      `Cannot sync the services of node "${node}": the node is not in the catalog`,
+    hint: () => 'no action is needed: the next member reconciliation registers the node again',
   },
   ID_INVALID: {
     status: 400,
     message: ({ kind, id }: { kind: string; id: string }) =>
-      `Register ${kind} ${JSON.stringify(id.slice(0, 80))}: its ID holds a NUL or is longer than 1024 characters`,
+      `Cannot register ${kind} ${JSON.stringify(id.slice(0, 80))}: its ID contains a NUL character or is longer than 1024 characters`,
     hint: () => 'choose another ID',
   },
   ID_RESERVED: {
     status: 400,
     message: ({ kind, id }: { kind: string; id: string }) =>
-      `Register ${kind} "${id}": the server keeps it for its node by itself`,
+      `Cannot register ${kind} "${id}": this ID is reserved for the server's own node`,
     hint: () => 'choose another ID',
   },
   TOO_MANY_CHECKS: {
     status: 400,
     message: ({ service, checks, limit }: { service: string; checks: number; limit: number }) =>
-      `Register checks of service "${service}": it would have ${checks} and the limit is ${limit}`,
-    hint: () => 'let one check look at several things, or split the service',
+      `Cannot register checks for service "${service}": it would have ${checks} and the limit is ${limit}`,
+    hint: () => 'combine several checks into one, or split the service',
   },
   NESTED_SIDECAR: {
     status: 400,
     message: ({ service }: { service: string }) =>
-      `Register sidecar of "${service}": a sidecar cannot have a sidecar of its own`,
+      `Cannot register the sidecar of "${service}": a sidecar cannot have its own sidecar`,
     hint: () => 'remove SidecarService from Connect.SidecarService',
   },
   LOCAL_FILE_UNWRITABLE: {
     status: 500,
-    message: ({ path, reason }: { path: string; reason: string }) => `Keep registration "${path}": ${reason}`,
-    hint: () => 'see that the data directory is writable and has space',
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `Failed to persist registration "${path}": ${reason}`,
+    hint: () => 'check that the data directory is writable and has free space',
   },
   LOCAL_FILE_CORRUPT: {
     status: 500,
-    message: ({ path, reason }: { path: string; reason: string }) => `Read registration "${path}": ${reason}`,
-    hint: () => 'the file was put aside with the ending .corrupt; register the service or check again',
+    message: ({ path, reason }: { path: string; reason: string }) => `Failed to read registration "${path}": ${reason}`,
+    hint: () => 'the file was renamed with the suffix .corrupt; register the service or check again',
   },
 })

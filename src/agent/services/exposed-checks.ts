@@ -1,8 +1,9 @@
 /**
- * Checks that are asked through the sidecar of their service, where that exposes them (`proxy.expose.checks`): the application may
- * listen where its agent does not reach it.
+ * Routes health checks through a service's sidecar if it exposes them (`proxy.expose.checks`), because the application
+ * may listen on an address that the agent cannot reach.
  *
- * Each gets a port of the sidecar. The catalog's record of the check names it, and from that the sidecar learns what to open.
+ * Each check gets its own sidecar port. The port is stored in the check's catalog record, which tells the sidecar what
+ * to listen on.
  */
 import { formatHostPort, type Logger } from '#base'
 import { HealthCheckDefinition, type NodeService } from '#codec'
@@ -11,11 +12,11 @@ import { applicationId } from '#mesh'
 import type { State } from '#state'
 import type { CheckSpec } from './definitions.ts'
 
-/** Ports of sidecars at which checks are asked. */
+/** The range of sidecar ports for exposed checks. */
 export const EXPOSED_PORTS = { first: 21_500, last: 21_755 } as const
 const THIS_MACHINE = '127.0.0.1'
 
-/** Where a check is asked instead of at the application. */
+/** The sidecar address that a check probes instead of the application. */
 export interface Detour {
   readonly host: string
   readonly port: number
@@ -27,14 +28,14 @@ export interface ExposedChecksDependencies {
   readonly service: (id: string) => NodeService | undefined
   readonly services: () => readonly NodeService[]
   readonly hasCheck: (id: string) => boolean
-  /** The checks of this service are asked elsewhere than before. */
+  /** Called when the probe addresses of this service's checks have changed. */
   readonly onChange: (serviceId: string) => void
 }
 
-/** A sidecar of this agent, followed because config entries may have it expose checks at any time. */
+/** A local sidecar. It is watched because a config entry can enable exposed checks at any time. */
 interface Sidecar {
   readonly application: string
-  /** Where it listens; undefined while it exposes no checks. */
+  /** The sidecar's address, or undefined while it exposes no checks. */
   readonly host: string | undefined
   readonly unwatch: () => void
 }
@@ -43,9 +44,9 @@ export class ExposedChecks {
   readonly #node: string
   readonly #dependencies: ExposedChecksDependencies
   readonly #sidecars = new Map<string, Sidecar>()
-  /** The sidecars that expose checks, with their addresses, by the ID of their application. */
+  /** The sidecars that expose checks, with their addresses, by application service ID. */
   readonly #exposing = new Map<string, Map<string, string>>()
-  /** By the ID of the check. */
+  /** Exposed ports, by check ID. */
   readonly #ports = new Map<string, number>()
 
   constructor(node: string, dependencies: ExposedChecksDependencies) {
@@ -53,7 +54,7 @@ export class ExposedChecks {
     this.#dependencies = dependencies
   }
 
-  /** A service has come, gone or changed. */
+  /** Updates the state after a service was added, removed or changed. */
   update(id: string): void {
     const before = this.#sidecars.get(id)
     before?.unwatch()
@@ -89,7 +90,7 @@ export class ExposedChecks {
     this.#dependencies.onChange(application)
   }
 
-  /** Where a check is asked, unless at the application itself. */
+  /** Returns the sidecar address to probe, or undefined if the check probes the application directly. */
   detourOf(spec: CheckSpec): Detour | undefined {
     const [host] = this.#exposing.get(spec.serviceId)?.values() ?? []
     const port =
@@ -102,7 +103,7 @@ export class ExposedChecks {
     return { host, port }
   }
 
-  /** The port that the check had before a restart stays its own: its sidecar listens there. */
+  /** Prefers the port that the check had before a restart, because its sidecar already listens there. */
   #freePort({ id }: CheckSpec): number | undefined {
     for (const other of this.#ports.keys()) if (!this.#dependencies.hasCheck(other)) this.#ports.delete(other)
     const services = this.#dependencies.services()
@@ -117,18 +118,20 @@ export class ExposedChecks {
     const before = this.#dependencies.state.read((tx) => tx.checks.get(this.#node, id)?.ExposedPort ?? 0).value
     if (before >= first && before <= last && !taken.has(before)) return before
     for (let port: number = first; port <= last; port++) if (!taken.has(port)) return port
-    this.#dependencies.log.warn('a check is not asked through its sidecar: all ports for that are taken', { check: id })
+    this.#dependencies.log.warn('cannot expose a check through its sidecar: all exposed check ports are in use', {
+      check: id,
+    })
     return undefined
   }
 }
 
-/** Sidecars pass these on without TLS. */
+/** Only plaintext HTTP and gRPC checks can be exposed. */
 function isExposable({ kind, type }: CheckSpec): boolean {
   if (kind === 'http') return URL.canParse(type.HTTP) && new URL(type.HTTP).protocol === 'http:'
   return kind === 'grpc' && !type.GRPCUseTLS
 }
 
-/** The check as it is asked there. The application sees the same host as before. */
+/** Rewrites a check to probe the sidecar. The application still receives the original Host header. */
 export function through({ host, port }: Detour, spec: CheckSpec): CheckSpec {
   const { kind, type } = spec
   const address = formatHostPort(host, port)
@@ -142,7 +145,7 @@ export function through({ host, port }: Detour, spec: CheckSpec): CheckSpec {
   return { ...spec, type: { ...type, HTTP: url.href, Header } }
 }
 
-/** What the catalog has to say of a check for its sidecar. Passwords and queries are for the application alone. */
+/** Returns the check's catalog fields that its sidecar needs. URL credentials and query strings are omitted. */
 export function exposedAs({ port }: Detour, { kind, type }: CheckSpec) {
   if (kind === 'grpc') return { ExposedPort: port, Definition: HealthCheckDefinition.of({ GRPC: type.GRPC }) }
   const { origin, pathname } = new URL(type.HTTP)

@@ -1,9 +1,9 @@
 /**
- * Registrations on disk: one JSON file for each service, check and TTL state, so that they outlive a restart.
+ * Persists registrations across restarts, as one JSON file per service, check and TTL state.
  *
- * Files are written beside their place and renamed into it, 0600, so a killed process leaves the old or the new one, and so
- * does a machine that loses its power, but for TTL states.
- * One that cannot be read is put aside, said in the log, and does not keep the agent from starting.
+ * Files have mode 0600 and are written to a temporary name and then renamed, so a crash leaves either the old or the
+ * new version. The same holds after a power loss, except for TTL states. An unreadable file is renamed and logged, and
+ * does not prevent startup.
  */
 
 import { createHash } from 'node:crypto'
@@ -14,16 +14,16 @@ import { codeOf, type Logger, messageOf } from '#base'
 import { servicesError } from './errors.ts'
 
 const KINDS = ['services', 'checks', 'check-state'] as const
-/** What a file of a registration is about. */
+/** The type of record in a registration file. */
 export type RecordKind = (typeof KINDS)[number]
 const TEMPORARY = '.new'
-/** Holds when the agent was last alive, in milliseconds since 1970. */
+/** File containing the Unix time, in milliseconds, at which the agent was last running. */
 const LAST_ALIVE = 'last-alive'
 
 export class LocalFiles {
   readonly #root: string
   readonly #log: Logger
-  /** Paths of the files that are there: most removals concern none. */
+  /** Paths of the existing files. This avoids a system call for most removals, which have no file. */
   readonly #present = new Set<string>()
 
   /** @throws LOCAL_FILE_UNWRITABLE */
@@ -50,7 +50,7 @@ export class LocalFiles {
   save(kind: RecordKind, id: string, value: unknown): void {
     const path = this.#path(kind, id)
     attempt(path, () => {
-      // The state of a TTL check is written again and again, and soon out of date.
+      // Skip fsync for TTL states, which are rewritten often and soon outdated.
       const flush = kind !== 'check-state'
       writeFileSync(`${path}${TEMPORARY}`, `${JSON.stringify(value)}\n`, { mode: 0o600, flush })
       renameSync(`${path}${TEMPORARY}`, path)
@@ -66,7 +66,10 @@ export class LocalFiles {
     this.#present.delete(path)
   }
 
-  /** Every record of a kind as `parse` reads it; those that it refuses are put aside, or wait. */
+  /**
+   * Loads every record of a kind with `parse`. Invalid files are renamed. Disallowed script checks are skipped but
+   * kept.
+   */
   load<T>(kind: RecordKind, parse: (json: unknown) => T): readonly T[] {
     const directory = join(this.#root, kind)
     const records: T[] = []
@@ -75,19 +78,23 @@ export class LocalFiles {
         records.push(parse(JSON.parse(readFileSync(path, 'utf8'))))
       } catch (error) {
         if (!apiError.is(error, 'SCRIPTS_DISABLED')) this.#putAside(path, error)
-        else this.#log.error('a registration waits until it is allowed', { path, reason: messageOf(error) })
+        else
+          this.#log.error('skipping a persisted registration until script checks are enabled', {
+            path,
+            reason: messageOf(error),
+          })
       }
     }
     return records
   }
 
-  /** Notes that the agent is alive now. @throws LOCAL_FILE_UNWRITABLE */
+  /** Records that the agent is running now. @throws LOCAL_FILE_UNWRITABLE */
   noteAlive(wallMs: number): void {
     const path = join(this.#root, LAST_ALIVE)
     attempt(path, () => writeFileSync(path, `${Math.round(wallMs)}\n`, { mode: 0o600 }))
   }
 
-  /** When that was last noted; undefined where it never was. */
+  /** Returns the time last recorded by `noteAlive()`, or undefined if there is none. */
   lastAliveMs(): number | undefined {
     try {
       const wallMs = Number.parseInt(readFileSync(join(this.#root, LAST_ALIVE), 'utf8'), 10)
@@ -104,7 +111,7 @@ export class LocalFiles {
       renameSync(path, `${path}.corrupt`)
       this.#present.delete(path)
     } catch (failure) {
-      this.#log.warn('the file could not be put aside', { path, error: codeOf(failure) })
+      this.#log.warn('failed to rename a corrupt registration file', { path, error: codeOf(failure) })
     }
   }
 
@@ -113,7 +120,7 @@ export class LocalFiles {
   }
 }
 
-/** @throws LOCAL_FILE_UNWRITABLE when it fails */
+/** Runs a file operation. @throws LOCAL_FILE_UNWRITABLE if it fails */
 function attempt(path: string, work: () => void): void {
   try {
     work()

@@ -1,6 +1,6 @@
 /**
- * For tests of local services and checks: a real catalog over an engine in memory, a real data directory, a clock of
- * choice, and short ways to write definitions.
+ * Test fixture for local services and checks: a real catalog on an in-memory engine, a real data directory, an optional
+ * manual clock, and helpers for writing definitions.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -29,12 +29,12 @@ export interface Fixture {
   readonly state: State
   readonly endpoints: Endpoints
   readonly dataDir: string
-  /** What agents wrote to the catalog, by the names of the operations. */
+  /** The names of the catalog operations that agents called. */
   readonly calls: string[]
   start(more?: Partial<RegisteredServicesOptions>): Promise<RegisteredServices>
 }
 
-/** A datacenter with the node that the agents of a test run on, one after the other. */
+/** Creates a datacenter with one node, on which a test's agents run one after another. */
 export async function fixture(
   context: TestContext,
   agentDependencies: { clock?: Clock; log?: Logger } = {},
@@ -100,16 +100,16 @@ export async function fixture(
 }
 
 const LIMIT_MS = 10_000
-/** @param clock - one that stands still: what is due on it now is done meanwhile */
+/** Waits until a condition holds. @param clock - a manual clock, whose due timers are run while waiting */
 export async function until(what: string, holds: () => boolean, clock?: ManualClock): Promise<void> {
   for (const end = systemClock.nowMs() + LIMIT_MS; !holds(); ) {
-    assert.ok(systemClock.nowMs() < end, `never: ${what}`)
+    assert.ok(systemClock.nowMs() < end, `timed out waiting for: ${what}`)
     clock?.advance(0)
     await new Promise((resolve) => setTimeout(resolve, 5))
   }
 }
 
-/** What the catalog holds of the agent's node. */
+/** Returns the catalog's services and checks for the agent's node. */
 export function held({ state }: Fixture): {
   readonly services: readonly NodeService[]
   readonly checks: readonly HealthCheck[]
@@ -119,7 +119,7 @@ export function held({ state }: Fixture): {
 export const keep = { replaceExistingChecks: false }
 export const replaceAll = { replaceExistingChecks: true }
 
-/** Lets a clock that stands still do what is due now, until the work is done. */
+/** Runs a manual clock's due timers until the work completes. */
 export async function pumped<T>(work: Promise<T>, clock: Clock | undefined): Promise<T> {
   if (!(clock instanceof ManualClock)) return work
   let done = false
@@ -134,12 +134,12 @@ export async function pumped<T>(work: Promise<T>, clock: Clock | undefined): Pro
   return work
 }
 
-/** The endpoints with their calls noted, which can be made to fail. */
+/** Wraps the endpoints to record calls and to inject failures. */
 export function countedCatalog(endpoints: Endpoints): {
   readonly endpoints: Endpoints
   readonly calls: string[]
   readonly broken: { on: boolean }
-  /** Nodes that nothing can be written about. */
+  /** Nodes for which every write fails. */
   readonly refused: Set<string>
 } {
   const calls: string[] = []

@@ -1,16 +1,18 @@
-/** Maintenance of the node or of one service: a critical check that an operator asks for, with the reason as notes. */
+/**
+ * Maintenance mode for the node or a service: a critical check that an operator creates, with the reason in its notes.
+ */
 import { HealthCheck, type NodeService } from '#codec'
 
 const NODE_CHECK = '_node_maintenance'
 const SERVICE_CHECK = '_service_maintenance:'
 
-/** Returns the ID of the check that stands for maintenance. @param serviceId - "" for the node */
+/** Returns the ID of the maintenance check. @param serviceId - "" for the node */
 export function maintenanceId(serviceId: string): string {
   return serviceId === '' ? NODE_CHECK : SERVICE_CHECK + serviceId
 }
 
 /**
- * Returns the check that is critical for as long as a service or the node is in maintenance.
+ * Returns the critical check that marks a service or the node as being in maintenance.
  *
  * @param service - undefined for the node
  */

@@ -1,6 +1,6 @@
 /**
- * What the configuration's services and checks are to be on this agent. Everything that can be wrong with a definition is
- * found here, so what a validation accepts is what an agent takes when it starts or reloads.
+ * Plans the registrations for the services and checks in a configuration. All definition errors are detected here, so
+ * `hanse validate` accepts exactly what an agent accepts at startup or reload.
  */
 import { type DefinitionRules, validateCheckDefinition } from '#api'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
@@ -16,20 +16,20 @@ export interface Definitions {
   readonly checks: readonly CheckDefinitionBody[]
 }
 
-/** What definitions become on this agent. */
+/** The planned registrations for a set of definitions. */
 export interface Plans {
   readonly services: readonly ServicePlan[]
-  /** Those that stand by themselves. */
+  /** Checks that are defined separately from a service. */
   readonly checks: readonly CheckSpec[]
 }
 
-/** Called with a definition that is not valid; it is left out, unless this throws. */
+/** Called for an invalid definition, which is skipped unless this callback throws. */
 export type OnFault = (definition: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => void
 
 /**
- * Works out what the definitions of a configuration become, and finds what is wrong with them.
+ * Validates the definitions of a configuration and plans their registrations.
  *
- * @param held - what the agent has now: its sidecars keep their ports
+ * @param held - the agent's current services, whose sidecars keep their ports
  */
 export function planDefinitions(
   { services, checks }: Definitions,
@@ -55,7 +55,7 @@ export function planDefinitions(
   }
 }
 
-/** Works out what the definition of a check becomes. @throws what validateCheckDefinition() and ownCheck() throw */
+/** Validates and normalizes a check definition. @throws the errors of `validateCheckDefinition()` and `ownCheck()` */
 export function planCheck(definition: AgentCheckDefinition, rules: DefinitionRules): CheckSpec {
   validateCheckDefinition(definition, rules)
   return ownCheck(definition)

@@ -1,8 +1,9 @@
 /**
- * A bounded number of places for probes, shared so that the slow checks of one service do not hold up those of others.
+ * A fair concurrency limiter for probes, so that one service's slow checks do not delay those of other services.
  *
- * A service may have as many places as are free: one alone gets half of them, two get a third each, and some always stay
- * free for a service that has none. So no running probe has to be aborted. Who waits gets a place in turn, by service.
+ * A service may hold as many slots as remain free. One service alone gets half of the slots, two get a third each, and
+ * some always stay free for a service that has none. No running probe is ever aborted. Waiting services get slots in
+ * round-robin order.
  */
 
 export class ProbePlaces<T> {
@@ -19,29 +20,29 @@ export class ProbePlaces<T> {
     return this.#taken
   }
 
-  /** Waits for a place, which next() gives. */
+  /** Queues an item until `next()` gives it a slot. */
   wait(service: string, item: T): void {
     const waiting = this.#waiting.get(service)
     if (waiting) waiting.add(item)
     else this.#waiting.set(service, new Set([item]))
   }
 
-  /** Gives up the wait. */
+  /** Removes an item from the queue. */
   forget(service: string, item: T): void {
     const waiting = this.#waiting.get(service)
     if (waiting?.delete(item) && waiting.size === 0) this.#waiting.delete(service)
   }
 
-  /** Takes a place for one that waits. @returns undefined while nobody may have one */
+  /** Assigns a slot to a queued item. @returns undefined if no queued item is eligible */
   next(): T | undefined {
-    // Whoever is passed over has at least one place, so there are never many of them.
+    // Every skipped service holds at least one slot, which bounds this scan.
     for (const [service, waiting] of this.#waiting) {
       const held = this.#held.get(service) ?? 0
       if (held >= this.#limit - this.#taken) continue
       const [item] = waiting
       if (item === undefined) continue
       waiting.delete(item)
-      // A service with more to run goes behind the others.
+      // Move a service that has more work to the back of the queue.
       this.#waiting.delete(service)
       if (waiting.size > 0) this.#waiting.set(service, waiting)
       this.#held.set(service, held + 1)
@@ -51,7 +52,7 @@ export class ProbePlaces<T> {
     return undefined
   }
 
-  /** Gives a place back. */
+  /** Releases a slot. */
   leave(service: string): void {
     const held = this.#held.get(service) ?? 0
     if (held > 1) this.#held.set(service, held - 1)

@@ -1,7 +1,7 @@
 /**
- * Registrations as they stand in files: what is written, and read back after a restart.
+ * Serializes registrations to their JSON files, and parses them after a restart.
  *
- * What was read is checked like what users send: a file is input from outside.
+ * File contents are untrusted input, and are validated like API requests.
  */
 import { type DefinitionRules, validateCheckDefinition, validateServiceDefinition } from '#api'
 import { isStatus, type ProbeResult } from '#checks'
@@ -10,12 +10,15 @@ import { type CheckSpec, ownCheck } from './definitions.ts'
 
 const READING = { unknownKeys: 'skip' } as const
 
-/** A check on its own, one that its service's definition has dropped, or the maintenance of a service ("": of the node). */
+/**
+ * A persisted check: a standalone check, a check that its service's definition no longer lists, or a maintenance marker
+ * (`serviceId` "" for the node).
+ */
 export type StoredCheck =
   | { readonly kind: 'check'; readonly spec: CheckSpec }
   | { readonly kind: 'maintenance'; readonly serviceId: string; readonly reason: string }
 
-/** The state of a TTL check, as it outlives a restart. */
+/** The persisted state of a TTL check. */
 export interface StoredState {
   readonly id: string
   readonly result: ProbeResult
@@ -24,7 +27,7 @@ export interface StoredState {
 
 export const serviceToJson = AgentServiceDefinition.toJson
 
-/** Reads the registration of a service from its file. @throws what fromJson() and validateServiceDefinition() throw */
+/** Parses a persisted service registration. @throws the errors of `fromJson()` and `validateServiceDefinition()` */
 export function serviceFromJson(json: unknown, rules: DefinitionRules): AgentServiceDefinition {
   const definition = AgentServiceDefinition.fromJson(json, '', READING)
   validateServiceDefinition(definition, rules)
@@ -39,15 +42,15 @@ export function checkToJson(stored: StoredCheck): unknown {
 }
 
 /**
- * Reads a check or a maintenance from its file.
+ * Parses a persisted check or maintenance marker.
  *
- * @throws RecordError; what fromJson(), validateCheckDefinition() and ownCheck() throw
+ * @throws RecordError; the errors of `fromJson()`, `validateCheckDefinition()` and `ownCheck()`
  */
 export function checkFromJson(json: unknown, rules: DefinitionRules): StoredCheck {
   const { definition, ofService, maintenance } = members(json)
   if (maintenance !== undefined) {
     const { serviceId, reason } = members(maintenance)
-    if (typeof serviceId !== 'string' || typeof reason !== 'string') throw new RecordError('it is no maintenance')
+    if (typeof serviceId !== 'string' || typeof reason !== 'string') throw new RecordError('invalid maintenance record')
     return { kind: 'maintenance', serviceId, reason }
   }
   const check = AgentCheckDefinition.fromJson(definition, 'definition', READING)
@@ -60,7 +63,7 @@ export function stateToJson({ id, result, expiresWallMs }: StoredState): unknown
   return { id, status: result.status, output: result.output, expiresWallMs }
 }
 
-/** Reads the state of a TTL check from its file. @throws RecordError */
+/** Parses the persisted state of a TTL check. @throws RecordError */
 export function stateFromJson(json: unknown): StoredState {
   const { id, status, output, expiresWallMs } = members(json)
   if (
@@ -70,15 +73,15 @@ export function stateFromJson(json: unknown): StoredState {
     typeof output !== 'string' ||
     typeof expiresWallMs !== 'number'
   ) {
-    throw new RecordError('it is no state of a check')
+    throw new RecordError('invalid check state record')
   }
   return { id, result: { status, output }, expiresWallMs }
 }
 
-/** What is wrong with a file's content; it becomes the reason in LOCAL_FILE_CORRUPT. */
+/** An invalid registration file. Its message becomes the reason in LOCAL_FILE_CORRUPT. */
 export class RecordError extends Error {}
 
 function members(json: unknown): Readonly<Record<string, unknown>> {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw new RecordError('it is no JSON object')
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw new RecordError('not a JSON object')
   return { ...json }
 }

@@ -1,8 +1,8 @@
 /**
- * This agent's services and checks, as the HTTP API works with them.
+ * The operations on this agent's services and checks that the HTTP API uses.
  *
- * The agent is the owner of these records (registry.ts); the catalog's copies follow (catalog-sync.ts). A call
- * resolves when the catalog was asked to take what it changed, or after five seconds: what failed is tried again.
+ * The agent owns these records (registry.ts), and anti-entropy syncs them to the catalog (catalog-sync.ts). A call
+ * resolves after its changes have been synced, or after five seconds. Failed syncs are retried in the background.
  */
 
 import type { CheckStatus, Judge } from '#api'
@@ -16,13 +16,13 @@ import { servicesError } from './errors.ts'
 import type { Definitions } from './plans.ts'
 import { Registry, type RegistryOptions } from './registry.ts'
 
-/** How long a registration waits for the catalog to have it. */
+/** How long a registration waits for the catalog sync. */
 const CATALOG_WAIT_MS = 5_000
-/** As documented for `deregister_critical_service_after`: how often it is looked at, and the shortest that counts. */
+/** The reap interval and the minimum timeout, as documented for `deregister_critical_service_after`. */
 const REAP_INTERVAL_MS = 30_000
 const MIN_CRITICAL_MS = 60_000
 
-/** Where registrations are kept, and those that the configuration defines. */
+/** Persistence settings, and the services and checks defined in the configuration. */
 export interface RegisteredServicesOptions extends RegistryOptions, Definitions {}
 
 export interface RegisteredServicesDependencies {
@@ -41,7 +41,7 @@ export class RegisteredServices {
   readonly #sync: CatalogSync
   readonly #listeners = new Set<() => void>()
   #stopReaping: () => void = () => {}
-  /** Services that the call which runs now has changed; undefined between calls. */
+  /** Services changed by the current call. Undefined between calls. */
   #touched: Set<string> | undefined
 
   /** @throws LOCAL_FILE_UNWRITABLE */
@@ -73,7 +73,7 @@ export class RegisteredServices {
   }
 
   /**
-   * Brings back what was registered before, and resolves when the catalog agrees.
+   * Restores the persisted registrations, and resolves after the first catalog sync.
    *
    * @throws LOCAL_FILE_UNWRITABLE
    */
@@ -128,7 +128,7 @@ export class RegisteredServices {
     return () => this.#listeners.delete(callback)
   }
 
-  /** @throws what Registry.register() and the judge throw; nothing is changed then */
+  /** @throws the errors of `Registry.register()` and of the authorization callback, without changing anything */
   registerService(
     definition: AgentServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly judge?: Judge },
@@ -141,7 +141,7 @@ export class RegisteredServices {
     return this.#change(() => this.#registry.deregister(id))
   }
 
-  /** @throws what Registry.registerCheck() and the judge throw; nothing is changed then */
+  /** @throws the errors of `Registry.registerCheck()` and of the authorization callback, without changing anything */
   registerCheck(definition: AgentCheckDefinition, judge?: Judge): Promise<void> {
     return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, judge)))
   }
@@ -166,8 +166,8 @@ export class RegisteredServices {
       try {
         this.#registry.keepState({ id, result, expiresWallMs })
       } catch (error) {
-        // A full disk makes no healthy service critical: the state counts, but is not there after a restart.
-        this.#dependencies.log.warn('the state of a check is not kept', { check: id, error: messageOf(error) })
+        // A full disk must not make a healthy service critical. The update applies, but is lost on restart.
+        this.#dependencies.log.warn('failed to persist check state', { check: id, error: messageOf(error) })
       }
     })
   }
@@ -185,7 +185,7 @@ export class RegisteredServices {
     })
   }
 
-  /** Shows a check that is the agent's own: nobody runs it, and it is not there after a restart. */
+  /** Adds an agent-generated check, which is never run and is not persisted. */
   showCheck(check: HealthCheck): Promise<void> {
     return this.#change(() => this.#registry.checks.putRecord(check))
   }
@@ -195,17 +195,20 @@ export class RegisteredServices {
   }
 
   /**
-   * Works out how the configuration's services and checks take the place of those it gave before.
+   * Prepares replacing the configuration's previous services and checks with new ones.
    *
-   * @returns what puts them there, and resolves when the catalog has them
-   * @throws what is wrong with a definition
+   * @returns a function that applies the change and resolves after the catalog sync
+   * @throws the validation error of an invalid definition
    */
   prepareDefinitions(definitions: Definitions): () => Promise<void> {
     const configure = this.#registry.prepare(definitions)
     return () => this.#change(configure)
   }
 
-  /** Makes changes, tells of them once, and resolves when the catalog has them, or after a while; retries go on. */
+  /**
+   * Applies changes and notifies listeners once. Resolves after the catalog sync or a timeout; retries continue in the
+   * background.
+   */
   async #change(work: () => void): Promise<void> {
     const touched = new Set<string>()
     this.#touched = touched
@@ -230,12 +233,12 @@ export class RegisteredServices {
     for (const listener of [...this.#listeners]) listener()
   }
 
-  /** Services whose check has been critical for longer than it allows are deregistered. */
+  /** Deregisters services that have been critical for longer than their check allows. */
   #reap(): void {
     for (const [service, check] of this.#registry.checks.overdue(MIN_CRITICAL_MS)) {
       this.#dependencies.log.info('deregistering a service that was critical for too long', { service, check })
       this.#change(() => this.#registry.deregister(service)).catch((error: unknown) => {
-        this.#dependencies.log.error('a service could not be deregistered', { service, error: messageOf(error) })
+        this.#dependencies.log.error('failed to deregister a service', { service, error: messageOf(error) })
       })
     }
   }

@@ -1,8 +1,8 @@
 /**
- * Services, checks and maintenance together with the files that keep them.
+ * The registry of local services, checks and maintenance markers, with their persistence.
  *
- * Files are written before anything changes, so what cannot be kept is refused whole. What the configuration defines is
- * in no file, and wins over one.
+ * Files are written before memory is changed, so a registration that cannot be persisted is rejected entirely.
+ * Definitions from the configuration are not persisted, and take precedence over persisted ones.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -32,7 +32,7 @@ import { LocalServices, type ServiceEntry, type ServicePlan } from './services.t
 
 export interface RegistryOptions extends LocalChecksOptions {
   readonly dataDir: string
-  /** Whose checks may run programs; none unless said. */
+  /** Which script checks are allowed. Default: none. */
   readonly scriptChecks?: ScriptChecks
 }
 
@@ -41,19 +41,24 @@ export interface RegistryDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** A service ("service") or its checks have changed, "" those of the node. `told`: the catalog is to know now. */
+  /**
+   * Called when a service or its checks have changed ("" for node-level checks). If the last argument is true, the
+   * catalog must be synced now.
+   */
   readonly onChange: (serviceId: string, what: 'service' | 'checks', told: boolean) => void
 }
 
-/** After a longer absence what the catalog says of our checks is too old to count. */
+/** After a longer downtime, the check states in the catalog are too stale to restore. */
 export const MAX_ABSENCE_MS = 5 * 60_000
 
-/** Refuses a definition. Programs that a validation has accepted may need a restart, which the error then says. */
+/**
+ * Rejects an invalid definition. A script check that passed validation may still need a restart, and the error says so.
+ */
 const refuse: OnFault = ({ Name = '' }, error) => {
   throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
 }
 
-/** What is registered with this agent, in memory and on disk alike. */
+/** This agent's registrations, in memory and on disk. */
 export class Registry {
   readonly services = new LocalServices()
   readonly checks: LocalChecks
@@ -62,7 +67,7 @@ export class Registry {
   readonly #files: LocalFiles
   readonly #exposed: ExposedChecks
   readonly #scripts: ScriptChecks
-  /** Checks of the configuration that stand by themselves, also those whose service is not there. */
+  /** Standalone checks from the configuration, including those whose service is not registered yet. */
   #ownChecks: readonly CheckSpec[] = []
 
   /** @throws LOCAL_FILE_UNWRITABLE */
@@ -96,23 +101,23 @@ export class Registry {
   }
 
   /**
-   * Brings back what the files hold, with what the configuration defines over it. A definition that cannot be is left out
-   * and in the log: the server that starts here may lead already.
+   * Restores the persisted registrations and applies the configuration on top. An invalid definition is logged and
+   * skipped instead of failing startup, because this server may already be the leader.
    *
    * @throws LOCAL_FILE_UNWRITABLE
    */
   load(definitions: Definitions): void {
     const rules = this.#rules('http')
-    // A refused definition puts its file aside, as one that cannot be read; one whose program is not allowed waits.
+    // A file with an invalid definition is renamed like a corrupt one. A disallowed script check is skipped but kept.
     this.#files.load('services', (json) => {
       this.#carryOut(this.services.plan(serviceFromJson(json, rules), 'http', rules), 'as defined')
     })
     const configure = this.prepare(definitions, ({ Name = '', ID = '' }, error) => {
       const facts = { name: String(Name || ID), error: messageOf(error) }
-      this.#dependencies.log.error('a service or check of the configuration is left out', facts)
+      this.#dependencies.log.error('skipping an invalid service or check in the configuration', facts)
     })
     configure()
-    // Checks come last: they may belong to a service of the configuration.
+    // Restore checks last, because they may belong to a service from the configuration.
     this.#files.load('checks', (json) => this.#restoreCheck(json))
     for (const state of this.#files.load('check-state', stateFromJson)) this.#restoreState(state)
     const awayMs = this.#dependencies.clock.wallMs() - (this.#files.lastAliveMs() ?? Number.NEGATIVE_INFINITY)
@@ -122,19 +127,19 @@ export class Registry {
     this.noteAlive()
   }
 
-  /** Called regularly, so that the next start knows how long this agent was away. */
+  /** Called periodically, so that the next start knows how long the agent was down. */
   noteAlive(): void {
     try {
       this.#files.noteAlive(this.#dependencies.clock.wallMs())
     } catch (error) {
       this.#dependencies.log.warn(
-        'the time could not be written to disk: checks may be critical after the next start, until they have run',
+        'failed to write the last-alive timestamp: after the next start, checks may be critical until their first run',
         { error: messageOf(error) },
       )
     }
   }
 
-  /** @throws LOCAL_FILE_UNWRITABLE; what LocalServices.plan() throws; nothing is changed then */
+  /** @throws LOCAL_FILE_UNWRITABLE or the errors of `LocalServices.plan()`, without changing anything */
   register(
     definition: AgentServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly judge?: Judge },
@@ -164,7 +169,7 @@ export class Registry {
       else if (spec && !spec.alone) this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
     }
     this.#carryOut(plans, 'registered')
-    // Also where nothing is new here: a registration replaces tags that others wrote into the catalog.
+    // Sync even if nothing changed locally: a registration replaces tags that were overridden in the catalog.
     for (const { entry } of plans) this.#dependencies.onChange(entry.service.ID, 'service', true)
   }
 
@@ -179,7 +184,7 @@ export class Registry {
     this.#removeService(id)
   }
 
-  /** @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; what validateCheckDefinition() throws */
+  /** @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()` */
   registerCheck(definition: AgentCheckDefinition, judge?: Judge): string {
     const spec = planCheck(definition, this.#rules('http'))
     this.#needService(spec.serviceId)
@@ -216,12 +221,12 @@ export class Registry {
   }
 
   /**
-   * Works out how the configuration's services and checks take the place of those it gave before. What users registered
-   * stays, but where the configuration defines the same.
+   * Prepares replacing the configuration's previous services and checks with new ones. API registrations stay, unless
+   * the configuration defines the same ID.
    *
-   * @param onFault - called with definitions that are not valid, which are left out; without it they are refused
-   * @returns what puts them there
-   * @throws what planDefinitions() finds
+   * @param onFault - called for each invalid definition, which is then skipped; by default it throws
+   * @returns a function that applies the change
+   * @throws the errors of `planDefinitions()`
    */
   prepare(definitions: Definitions, onFault: OnFault = refuse): () => void {
     const planned = planDefinitions(definitions, {
@@ -247,7 +252,11 @@ export class Registry {
     for (const spec of specs) {
       this.#files.remove('checks', spec.id)
       if (spec.serviceId === '' || this.service(spec.serviceId)) this.checks.put(spec, 'configuration')
-      else this.#dependencies.log.warn('a check waits for its service', { check: spec.id, service: spec.serviceId })
+      else
+        this.#dependencies.log.warn('check will not run until its service is registered', {
+          check: spec.id,
+          service: spec.serviceId,
+        })
     }
   }
 
@@ -262,12 +271,12 @@ export class Registry {
     this.checks.remove(id)
   }
 
-  /** A check as it will be in the catalog, with the service or node whose health it shows there. */
+  /** Describes a check as it will appear in the catalog, including its alias target, for authorization. */
   #registered(spec: CheckSpec, beside: readonly NodeService[]): Registration['checks'][number] {
     return { CheckID: spec.id, ServiceID: spec.serviceId, ServiceName: '', follows: this.#followed(spec, beside) }
   }
 
-  /** @param beside - services that are registered with it */
+  /** Resolves an alias check's target. @param beside - the services registered in the same request */
   #followed({ kind, type }: CheckSpec, beside: readonly NodeService[]): Followed | undefined {
     if (kind !== 'alias') return undefined
     const { AliasService: id, AliasNode: node = '' } = type
@@ -279,7 +288,9 @@ export class Registry {
     return { node: this.#nodeName, service: service?.Service ?? id }
   }
 
-  /** Finds what has an ID on this agent, and in the catalog, where it would be overwritten. */
+  /**
+   * Looks up the existing records with an ID, on this agent and in the catalog, that a registration would overwrite.
+   */
   #held(): NodeRecords {
     const inCatalog = <T>(query: (held: NodeRecords) => readonly T[]): readonly T[] =>
       this.#dependencies.state.read((tx) => query(heldIn(tx, this.#nodeName))).value
@@ -290,7 +301,10 @@ export class Registry {
     }
   }
 
-  /** Makes room for a service of the configuration: its file goes, and the checks that came with it by HTTP. */
+  /**
+   * Lets the configuration take over a service: removes its persisted file and the checks that were registered with it
+   * over HTTP.
+   */
   #takeOver(id: string, wantedChecks: ReadonlySet<string>): void {
     this.#files.remove('services', id)
     for (const { spec, origin } of this.checks.ofService(id)) {
@@ -298,7 +312,10 @@ export class Registry {
     }
   }
 
-  /** @param how - a start or a reload leaves the tags alone that others may have written since, a registration does not */
+  /**
+   * Applies the plans. @param how - startup and reload preserve tags that were overridden in the catalog; a
+   * registration does not
+   */
   #carryOut(plans: readonly ServicePlan[], how: 'registered' | 'as defined'): void {
     for (const { entry, checks } of plans) {
       const { ID } = entry.service
@@ -317,8 +334,8 @@ export class Registry {
   }
 
   /**
-   * The checks that services have and that these plans do not define. Maintenance is not among them, nor what the
-   * configuration adds to a service.
+   * Returns the services' existing checks that these plans do not define, except maintenance checks and standalone
+   * checks from the configuration.
    */
   #checksLeft(plans: readonly ServicePlan[]): readonly CheckEntry[] {
     return plans.flatMap(({ entry, checks }) => {
@@ -336,7 +353,9 @@ export class Registry {
     this.#exposed.update(id)
   }
 
-  /** A sidecar that is removed or replaced by itself does not come back with its parent after a restart. */
+  /**
+   * Detaches a sidecar that is removed or replaced directly, so that its parent does not restore it after a restart.
+   */
   #detach(entry: ServiceEntry | undefined): void {
     const parent = entry?.parent === undefined ? undefined : this.services.get(entry.parent)
     if (!parent) return
@@ -362,7 +381,7 @@ export class Registry {
     if (before?.origin !== 'configuration') this.checks.put(stored.spec, 'http')
   }
 
-  /** TTL checks go on with what is left of their time. */
+  /** Restores a TTL check with its remaining time. */
   #restoreState({ id, result, expiresWallMs }: StoredState): void {
     const remainingMs = expiresWallMs - this.#dependencies.clock.wallMs()
     if (remainingMs > 0 && this.checks.get(id)?.spec?.kind === 'ttl') this.checks.restore(id, result, remainingMs)

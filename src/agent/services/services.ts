@@ -1,7 +1,7 @@
 /**
- * The services of this agent, and what a definition makes of them: the service, its checks, its sidecar.
+ * This agent's services, and the expansion of a definition into a service, its checks and its sidecar.
  *
- * A plan is made first, and everything that can be wrong is found while making it; carrying it out cannot fail.
+ * A registration is planned first, and planning detects every error. Applying a plan cannot fail.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type DefinitionRules, validateServiceDefinition } from '#api'
@@ -21,13 +21,13 @@ import {
 export interface ServiceEntry {
   readonly service: NodeService
   readonly origin: Origin
-  /** As it goes to disk: with the port of its sidecar. A sidecar's own is part of its parent's. */
+  /** The definition as persisted, including its sidecar's port. A sidecar is persisted as part of its parent. */
   readonly definition: AgentServiceDefinition
-  /** The service whose sidecar this is. */
+  /** For a sidecar, the ID of the service that it belongs to. */
   readonly parent: string | undefined
 }
 
-/** One service as it is to be. */
+/** The desired state of one service. */
 export interface ServicePlan {
   readonly entry: ServiceEntry
   readonly checks: readonly CheckSpec[]
@@ -44,18 +44,18 @@ export class LocalServices {
     return this.#entries.get(id)
   }
 
-  /** The sidecar that came with a service. */
+  /** Returns the sidecar that was registered together with a service. */
   sidecarOf(id: string): ServiceEntry | undefined {
     const sidecar = this.#entries.get(`${id}-sidecar-proxy`)
     return sidecar?.parent === id ? sidecar : undefined
   }
 
   /**
-   * What is to be when this definition is registered: the service, then its sidecar.
+   * Plans the registration of a definition: the service first, then its sidecar.
    *
-   * @param rules - for who registers it
-   * @param reserved - further ports that no sidecar may get
-   * @throws what validateServiceDefinition(), serviceChecks() and sidecarOf() throw
+   * @param rules - the restrictions for the registration's origin
+   * @param reserved - additional ports that must not be assigned to a sidecar
+   * @throws the errors of `validateServiceDefinition()`, `serviceChecks()` and `sidecarOf()`
    */
   plan(
     given: AgentServiceDefinition,
@@ -67,7 +67,7 @@ export class LocalServices {
     const definition = withDefaultPort(given)
     const id = definition.ID || definition.Name
     const sidecar = this.#sidecarFor(definition, reserved)
-    // A registration over HTTP that names no sidecar keeps the one that the service has; a configuration removes it.
+    // An HTTP registration without a sidecar preserves the existing sidecar. A configuration without one removes it.
     const before = origin === 'http' && !sidecar && this.sidecarOf(id) ? this.#entries.get(id) : undefined
     const whole = before ? withSidecarOf(definition, before.definition) : withSidecarPort(definition, sidecar?.Port)
     const plan = (of: AgentServiceDefinition, parent: string | undefined): ServicePlan => ({
@@ -79,7 +79,7 @@ export class LocalServices {
     return [plan(definition, undefined), plan(sidecar, id)]
   }
 
-  /** A sidecar that has a port keeps it: its proxy listens there. */
+  /** An existing sidecar keeps its port, because its proxy already listens there. */
   #sidecarFor(definition: AgentServiceDefinition, reserved: ReadonlySet<number>): AgentServiceDefinition | undefined {
     if (!definition.Connect?.SidecarService) return undefined
     const id = sidecarId(definition)
@@ -88,17 +88,17 @@ export class LocalServices {
     return sidecarOf(definition, taken, this.#entries.get(id)?.service.Port)
   }
 
-  /** Whether a definition has the tags of the one that it replaces, or is the first that this process has. */
+  /** Whether a definition has the same tags as the one that it replaces, or replaces none. */
   hasSameTags({ service, definition }: ServiceEntry): boolean {
     const before = this.#entries.get(service.ID)
     return before === undefined || isDeepStrictEqual(before.definition.Tags, definition.Tags)
   }
 
   /**
-   * Adds or replaces a service.
+   * Adds or replaces a service. If the content is unchanged, the existing object is retained.
    *
-   * @param options.keepsTags - those that others wrote for it stay, where they may
-   * @returns whether it is another than before; the same content stays the same object
+   * @param options.keepsTags - preserve overridden tags, if the service has `EnableTagOverride`
+   * @returns whether the service changed
    */
   put(entry: ServiceEntry, { keepsTags = false }: { readonly keepsTags?: boolean } = {}): boolean {
     const { ID, EnableTagOverride } = entry.service
@@ -114,7 +114,7 @@ export class LocalServices {
     this.#entries.delete(id)
   }
 
-  /** Takes over what others wrote into the catalog for a service that lets them. */
+  /** Adopts the tags from the catalog, for a service with `EnableTagOverride`. */
   overrideTags(id: string, tags: readonly string[]): boolean {
     const entry = this.#entries.get(id)
     if (!entry || isDeepStrictEqual(entry.service.Tags, tags)) return false

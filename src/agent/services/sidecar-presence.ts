@@ -1,17 +1,19 @@
 /**
- * Whether this agent's sidecars still ask for their rules, shown as a check of the sidecar's service while one does not.
+ * Tracks whether this agent's sidecars are still polling for their proxy config, and adds the `Sidecar Rules` check to
+ * a sidecar that has stopped.
  *
- * A sidecar that has lost its rights goes on with the last rules for a while, and cannot say so itself: nobody would let
- * it. That it asks no more is seen here. The check is there only while something is wrong, as that of maintenance is.
+ * A sidecar that has lost its ACL permissions keeps using its last config for a while, and is not permitted to report
+ * that itself. So the agent detects the missing requests. Like a maintenance check, this check exists only while there
+ * is a problem.
  */
 import { type Clock, type Logger, messageOf, type Timer } from '#base'
 import { HealthCheck, type NodeService } from '#codec'
 import { SIDECAR_RULES_CHECK } from '#mesh'
 
-/** Longer than the longest pause between two questions of a sidecar that may ask. */
+/** Longer than the longest pause between two requests from an authorized sidecar. */
 export const ABSENT_MS = 15_000
 
-/** Who holds the services and shows the checks: this agent. */
+/** The agent's service registry, which stores the generated checks. */
 export interface CheckBoard {
   service(id: string): NodeService | undefined
   showCheck(check: HealthCheck): Promise<void>
@@ -27,14 +29,14 @@ export interface PresenceDependencies {
 interface Sidecar {
   questions: number
   timer: Timer | undefined
-  /** Whether the check is there. */
+  /** Whether the check currently exists. */
   shown: boolean
 }
 
 export class SidecarPresence {
   readonly #nodeName: string
   readonly #dependencies: PresenceDependencies
-  /** By the ID of the sidecar's service; only of those that are registered here. */
+  /** By sidecar service ID. Contains only sidecars registered with this agent. */
   readonly #sidecars = new Map<string, Sidecar>()
 
   constructor(nodeName: string, dependencies: PresenceDependencies) {
@@ -42,7 +44,9 @@ export class SidecarPresence {
     this.#dependencies = dependencies
   }
 
-  /** A sidecar asks, and has the right to. @returns what to call when its question is over */
+  /**
+   * Records an authorized proxy config request from a sidecar. @returns a function to call when the request completes
+   */
   asks(proxyId: string): () => void {
     const { board, clock } = this.#dependencies
     if (!board.service(proxyId)) return () => {}
@@ -57,7 +61,10 @@ export class SidecarPresence {
     }
   }
 
-  /** A sidecar says that it stops. Resolves when the catalog knows, so that callers go elsewhere before it does. */
+  /**
+   * Marks a sidecar as stopping. Resolves once the catalog is updated, so that callers fail over before the sidecar
+   * exits.
+   */
   async stops(proxyId: string): Promise<void> {
     if (!this.#dependencies.board.service(proxyId)) return
     const sidecar = this.#sidecarOf(proxyId)
@@ -80,7 +87,7 @@ export class SidecarPresence {
     }
     this.#sidecarOf(proxyId).shown = true
     const since = new Date(clock.wallMs() - ABSENT_MS).toISOString()
-    const what = `It has not asked for its rules since ${since}: newer intentions may not be in force.`
+    const what = `The sidecar has not requested its proxy config since ${since}: newer intentions may not be enforced.`
     this.#tell(this.#show(proxyId, 'warning', what))
   }
 
@@ -103,7 +110,7 @@ export class SidecarPresence {
 
   #tell(change: Promise<void>): void {
     change.catch((error: unknown) => {
-      this.#dependencies.log.warn('the check of a sidecar could not be changed', { error: messageOf(error) })
+      this.#dependencies.log.warn('failed to update a sidecar check', { error: messageOf(error) })
     })
   }
 }

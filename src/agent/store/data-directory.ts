@@ -1,5 +1,5 @@
 /**
- * The directory that a server keeps its data in. A start that fails leaves it as it was: missing, empty, or with its data.
+ * A server's data directory. A failed start leaves it as it was: missing, empty or with its existing data.
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,18 +10,21 @@ import { etcdRecordState } from '../etcd/record.ts'
 
 export interface DataDirectory {
   readonly path: string
-  /** Removes it when the server has stopped, where it is for one run only (`-dev`). */
+  /** Deletes the directory after shutdown, if it is temporary (`-dev`). */
   release(): void
-  /** Says that other servers know what is there by now, so that it stays even if the start fails. */
+  /** Marks the contents as known to other servers, so that they are kept even if the start fails. */
   keep(): void
-  /** Removes what a start has put there that failed. Where data was before, and where others count on it, nothing goes. */
+  /**
+   * Removes the files that a failed start created. Does nothing if there was data before, or if other servers depend on
+   * it.
+   */
   takeBack(): void
 }
 
 /**
- * Makes the data directory where it is missing, for its owner only.
+ * Creates the data directory if it is missing, accessible only to its owner.
  *
- * @param configured - `data_dir`; empty for a temporary one
+ * @param configured - `data_dir`, or '' for a temporary directory
  * @throws DATA_DIR_UNWRITABLE
  */
 export function openDataDirectory(configured: string): DataDirectory {
@@ -50,7 +53,7 @@ export function openDataDirectory(configured: string): DataDirectory {
   }
 }
 
-/** Removes a directory and those above it, up to `last`, as far as others have not put anything there since. */
+/** Removes a directory and its parents up to `last`, as long as they are empty. */
 function removeEmpty(path: string, last: string): void {
   try {
     for (let each = path; ; each = dirname(each)) {
@@ -58,14 +61,15 @@ function removeEmpty(path: string, last: string): void {
       if (each === last) return
     }
   } catch {
-    // Somebody uses it.
+    // The directory is in use.
   }
 }
 
 /**
- * Makes directories one by one: Node's own `recursive` never comes back where the system refuses new ones with ENOENT (/proc).
+ * Creates the directories one at a time, because Node's `recursive` option hangs if the OS rejects a new directory with
+ * ENOENT (as in /proc).
  *
- * @returns the uppermost directory that was made; undefined where all were there
+ * @returns the topmost directory created, or undefined if all existed
  */
 function makeDirectories(path: string): string | undefined {
   try {

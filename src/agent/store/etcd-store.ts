@@ -1,6 +1,6 @@
 /**
- * Stores in etcd: one that the user runs, or a member that runs beside this server. This file needs a gRPC client, so
- * `open-store.ts` loads it only for servers that have such a store.
+ * Opens a store in an external etcd or in the managed etcd. This file needs a gRPC client, so `open-store.ts` imports
+ * it only for servers that use etcd.
  */
 import { aborted, type Logger } from '#base'
 import { type EtcdEngine, type EtcdIdentity, openEtcd, type StoreMembers } from '#store'
@@ -9,10 +9,10 @@ import { OwnEtcd } from '../etcd/own-etcd.ts'
 import { moveToEtcd } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 
-/** Opens the store in the etcd that the configuration names. @throws STORE_ codes, TLS_FILE_UNREADABLE, X509_ codes of #codec */
+/** Opens the store in the configured external etcd. @throws STORE_ codes, TLS_FILE_UNREADABLE, X509_ codes of #codec */
 export async function openNamedEtcd(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
   const { store } = options.config
-  if (store.kind !== 'named-etcd') throw new Error('the configuration names no etcd')
+  if (store.kind !== 'named-etcd') throw new Error('no external etcd is configured')
   let identity = etcdIdentity(store)
   const common = etcdOptions(store.prefix, options, dependencies)
   common.log.info('opening the store in etcd', { endpoints: store.endpoints.join(','), prefix: store.prefix })
@@ -27,13 +27,13 @@ export async function openNamedEtcd(options: StoreOptions, dependencies: StoreDe
 }
 
 /**
- * Runs a member of etcd beside this server, and opens the store on it.
+ * Starts the managed etcd member and opens the store on it. On failure, nothing is left running.
  *
- * @throws STORE_ and ETCD_ codes; the reason of the signal. Nothing is left running then
+ * @throws STORE_ and ETCD_ codes; the signal's reason
  */
 export async function openOwnEtcd(options: StoreOptions, dependencies: SharedStoreDependencies): Promise<OpenStore> {
   const { store } = options.config
-  if (store.kind !== 'own-etcd') throw new Error('the store is not one with others')
+  if (store.kind !== 'own-etcd') throw new Error('the store is not a managed etcd')
   const log = dependencies.logSink.logger('agent.server.etcd')
   const { moveFrom } = options
   const { datacenter } = options.config
@@ -68,7 +68,10 @@ export async function openOwnEtcd(options: StoreOptions, dependencies: SharedSto
   }
 }
 
-/** Opens something, and closes it again if the server was stopped meanwhile. @throws the reason of the signal */
+/**
+ * Waits for an engine to open, and closes it again if the server was stopped in the meantime. @throws the signal's
+ * reason
+ */
 async function unlessAborted(signal: AbortSignal, opening: Promise<EtcdEngine>): Promise<EtcdEngine> {
   const stopped = aborted(signal).then(() => undefined)
   const engine = await Promise.race([opening, stopped])

@@ -1,10 +1,10 @@
 /**
- * Where a server's data is. A data directory that has data keeps its store, whatever `bootstrap_expect` says: otherwise a
- * server whose setting was changed would begin with empty data, beside data that nobody sees.
+ * Determines which store holds a server's data. A data directory with existing data keeps its store, regardless of
+ * `bootstrap_expect`. Otherwise a changed setting would start the server empty, next to abandoned data.
  *
- * When one server becomes several, its data is moved into etcd (moveToEtcd()). Back to one server nothing is moved, as etcd
- * runs with one member as well. Where a setting names another store outright, the start is refused while data would be left
- * behind.
+ * When a single server grows into a cluster, its data is migrated to etcd (`moveToEtcd()`). There is no migration back,
+ * because etcd also runs with one member. If the configuration explicitly selects another store, startup fails as long
+ * as data would be abandoned.
  */
 import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,34 +15,37 @@ import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { etcdRecordState } from '../etcd/record.ts'
 
-/** Whether a data directory has data of a server, in whichever store. */
+/** Whether a data directory contains Hanse server data, in any store. */
 export function hasServerData(dataDir: string): boolean {
   return existsSync(join(embeddedStoreIn(dataDir), 'store.db')) || etcdRecordState(dataDir) !== 'none'
 }
 
-/** What a Consul server keeps its Raft log in: BoltDB, or the WAL backend. */
+/** The Raft log files of a Consul server: BoltDB or the WAL backend. */
 const CONSUL_RAFT_LOGS = ['raft.db', 'wal']
 
-/** Whether a data directory has the Raft log of a Consul server, and no store of Hanse. */
+/** Whether a data directory contains a Consul server's Raft log but no Hanse store. */
 function hasOnlyConsulData(dataDir: string): boolean {
   if (dataDir === '' || hasServerData(dataDir)) return false
   return CONSUL_RAFT_LOGS.some((name) => existsSync(join(dataDir, 'raft', name)))
 }
 
 /**
- * Rejects the data directory of a Consul server. Hanse cannot read it, and would start an empty datacenter with that server's
- * identity, which secondaries would then replicate. A directory in which Hanse has run already is accepted.
+ * Rejects the data directory of a Consul server. Hanse cannot read it, and would start an empty datacenter with that
+ * server's identity, which secondaries would then replicate. A directory in which Hanse has already run is accepted.
  *
- * @returns a warning where only the external etcd can tell: see checkExternalStore()
+ * @returns a warning if the outcome depends on the external etcd; see `checkExternalStore()`
  * @throws DATA_OF_CONSUL
  */
 export function checkNotConsulData({ dataDir, store }: Pick<RuntimeConfig, 'dataDir' | 'store'>): string | undefined {
   if (!hasOnlyConsulData(dataDir)) return undefined
   if (store.kind !== 'named-etcd') throw agentError('DATA_OF_CONSUL', { path: dataDir })
-  return `data_dir "${dataDir}" holds the Raft data of a Consul server: the server starts only if etcd already has data of Hanse (see docs/moving-from-consul.md)`
+  return `data_dir "${dataDir}" contains the Raft data of a Consul server: the server will start only if etcd already contains Hanse data (see docs/moving-from-consul.md)`
 }
 
-/** Rejects an empty external store beside the data of a Consul server. @throws DATA_OF_CONSUL, STORE_ codes */
+/**
+ * Rejects an empty external store if the data directory contains a Consul server's data. @throws DATA_OF_CONSUL, STORE_
+ * codes
+ */
 export async function checkExternalStore(engine: Engine, dataDir: string): Promise<void> {
   if (!hasOnlyConsulData(dataDir)) return
   let hasData = false
@@ -52,10 +55,10 @@ export async function checkExternalStore(engine: Engine, dataDir: string): Promi
   if (!hasData) throw agentError('DATA_OF_CONSUL', { path: dataDir })
 }
 
-/** The store to open, and the data to move into it first, where there is some. */
+/** The store to open, and any data to migrate into it first. */
 export interface StoreLocation {
   readonly store: StoreConfig
-  /** The directory of an embedded store whose data is moved into the new etcd. */
+  /** The directory of an embedded store to migrate into the new etcd. */
   readonly moveFrom?: string
 }
 
@@ -64,7 +67,7 @@ export function embeddedStoreIn(dataDir: string): string {
 }
 
 /**
- * Decides where the data of this server is, from the configuration and from what the data directory has.
+ * Selects this server's store, based on the configuration and the contents of the data directory.
  *
  * @throws DATA_ELSEWHERE
  */
@@ -74,22 +77,22 @@ export function locateStore(configured: StoreConfig, dataDir: string, log: Logge
   const etcd = etcdRecordState(dataDir)
   if (configured.kind === 'sqlite' && etcd !== 'none' && !hasEmbedded) {
     if (configured.chosen) throw agentError('DATA_ELSEWHERE', { kept: join(dataDir, 'etcd'), configured: embedded })
-    log.info('the data of this server is in the etcd of its datacenter and stays there', { dataDir })
+    log.info('this server has existing data in the managed etcd, which it will continue to use', { dataDir })
     return { store: configured.member }
   }
   if (configured.kind !== 'own-etcd' || !hasEmbedded) return { store: configured }
   if (etcd === 'begun') {
-    log.warn('an embedded store is left in the data directory and not used: the data is in etcd', { unused: embedded })
+    log.warn('ignoring a leftover embedded store in the data directory: the data is in etcd', { unused: embedded })
     return { store: configured }
   }
-  // With addresses to join and no number of servers to expect, a server that was alone stays alone.
+  // With join addresses but no `bootstrap_expect`, a single server stays on its embedded store.
   if (configured.bootstrapServers === 0 && !configured.chosen) {
     return { store: { kind: 'sqlite', chosen: false, member: configured } }
   }
   return { store: configured, moveFrom: embedded }
 }
 
-/** Data that a server has and its configuration does not name; undefined where there is none. */
+/** Returns the path of existing data that the configured store would abandon, or undefined if there is none. */
 export function dataLeftBehind({ kind }: StoreConfig, dataDir: string): string | undefined {
   if (kind !== 'named-etcd') return undefined
   if (existsSync(join(embeddedStoreIn(dataDir), 'store.db'))) return embeddedStoreIn(dataDir)
@@ -103,10 +106,10 @@ export interface MoveDependencies {
 }
 
 /**
- * Puts all that an embedded store has into another one that nobody uses yet; the embedded one is kept under another name.
- * It may be interrupted at any moment and begun again.
+ * Migrates an embedded store into a new, unused store, and then renames the embedded store as a backup. It is safe to
+ * interrupt and rerun.
  *
- * @throws what either store throws; then the embedded one is as it was
+ * @throws the error of either store, leaving the embedded store unchanged
  */
 export async function moveToEtcd(
   { from, datacenter }: { readonly from: string; readonly datacenter: string },
@@ -134,7 +137,7 @@ export async function moveToEtcd(
   }
   const kept = `${from}.moved-${clock.wallMs()}`
   renameSync(from, kept)
-  log.info('the data of this server was moved into etcd; the embedded store is kept', { kept })
+  log.info('migrated the server data to etcd; the embedded store is kept as a backup', { kept })
 }
 
 async function* inTurn(batches: readonly (readonly Content[])[]): AsyncGenerator<readonly Content[]> {

@@ -1,10 +1,11 @@
 /**
- * One datacenter, one set of data: servers that find each other with two of them would have two certificate authorities,
- * two leaders, and keys that only one of them knows. So the one whose data is younger does not serve, and says why.
+ * Split-brain detection: a datacenter must have exactly one data set. Servers with different data sets would have two
+ * CAs, two leaders, and keys known to only one side. The server with the newer data set therefore shuts down and
+ * reports why.
  *
- * Gossip only says whom to ask. What counts is the answer at the server port, where a server shows its certificate, so a
- * member that merely claims to be a server stops nobody. A server that does not answer, or names other data, is asked
- * again: both may be starting at this moment.
+ * Gossip only determines which servers to query. The decision is based on an RPC, which authenticates the server by its
+ * certificate, so a member that merely claims to be a server cannot stop another. A server that does not respond, or
+ * reports a different data set, is queried again, because both servers may still be starting.
  */
 import { type Clock, formatHostPort, type HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DataSet, decode, EmptyReadRequest, encode } from '#codec'
@@ -14,12 +15,12 @@ import type { GossipPool, Member } from '#gossip'
 import { agentError } from '../agent-errors.ts'
 import { ETCD_TAG } from '../etcd/candidates.ts'
 
-/** How often servers are asked that have not yet said that they share our data. */
+/** Poll interval for servers that have not yet confirmed the same data set. */
 const LOOK_MS = 500
-/** How often all are asked: a server may be restarted with other data so quickly that gossip tells nothing. */
+/** Interval for re-checking all servers: a server may restart with other data too quickly for gossip to notice. */
 const LOOK_AT_ALL_MS = 60_000
 const CALL_TIMEOUT_MS = 2_000
-/** Between the two looks after which a server refuses to begin. */
+/** Delay between the two checks that must both find a conflict before startup is aborted. */
 const CONFIRM_MS = 1_000
 
 export interface OneDataSetDependencies {
@@ -29,14 +30,16 @@ export interface OneDataSetDependencies {
   readonly log: Logger
 }
 
-/** Finds out whether another server of the datacenter has other data, and which of the two must not serve. */
+/**
+ * Detects whether another server in the datacenter has a different data set, and decides which of the two must stop.
+ */
 export class OneDataSet {
   readonly #self: { readonly datacenter: string; readonly nodeId: string }
   readonly #dependencies: OneDataSetDependencies
   readonly #conflict = new AbortController()
-  /** Servers that have said that they share our data, as they were then. */
+  /** Servers that have confirmed the same data set, keyed by their identity at that time. */
   readonly #sharing = new Set<string>()
-  /** The data set of this server; undefined while it is not decided which that will be. */
+  /** This server's data set. Undefined until it has been determined. */
   #own: DataSet | undefined
   #cancel = () => {}
   #timer: Timer | undefined
@@ -47,16 +50,16 @@ export class OneDataSet {
     this.#dependencies = dependencies
   }
 
-  /** Aborted, with the reason, when this server must not serve. */
+  /** Aborted, with the reason, if this server must stop serving. */
   get signal(): AbortSignal {
     return this.#conflict.signal
   }
 
   /**
-   * For a server that has no data yet: why it may not begin with some, because another has it. Asked twice, as gossip may be
-   * behind: a server that begins with us is seen before the tag that says so.
+   * For a server without data: returns an error if another server already has data. Checks twice, because gossip may
+   * lag: a server that bootstraps together with this one can appear before its etcd tag does.
    *
-   * @param joins - we share an etcd that the servers run themselves, so those who do as well are no obstacle
+   * @param joins - this server uses the managed etcd, so other servers that also use it are not a conflict
    */
   async obstacle({ joins }: { readonly joins: boolean }): Promise<HanseError | undefined> {
     if ((await this.#firstWithData(joins)) === undefined) return undefined
@@ -74,12 +77,12 @@ export class OneDataSet {
     return found
   }
 
-  /** Aborts `signal`: this server must not serve. */
+  /** Aborts `signal`, so that this server stops serving. */
   end(reason: HanseError): void {
     if (!this.signal.aborted) this.#conflict.abort(reason)
   }
 
-  /** From now on, until stop(), this server has this data: whoever comes to the pool is asked for theirs. */
+  /** Sets this server's data set, and compares it with that of every server in the pool until `stop()`. */
   follow(own: DataSet): void {
     this.#own = own
     const { lan, clock } = this.#dependencies
@@ -104,7 +107,7 @@ export class OneDataSet {
     this.#timer?.cancel()
   }
 
-  /** Asks those who have not yet said that they share our data. */
+  /** Queries the servers that have not yet confirmed the same data set. */
   async look(): Promise<void> {
     const own = this.#own
     if (own === undefined || this.#looking) return
@@ -122,7 +125,7 @@ export class OneDataSet {
       ),
     )
     this.#looking = false
-    // Also those who came meanwhile.
+    // Includes servers that joined during this check.
     const isSure = this.#others().every((other) => this.#sharing.has(keyOf(other)))
     if (this.#own === undefined || isSure) return
     this.#timer?.cancel()
@@ -145,7 +148,7 @@ export class OneDataSet {
       const theirs = decode(DataSet, await calls.call({ ...to, method: status.dataSet.name, body }))
       if (theirs.ID !== '') onAnswer(theirs)
     } catch (error) {
-      log.debug('a server does not say which data it has', { node: member.name, error: messageOf(error) })
+      log.debug('failed to query the data set of a server', { node: member.name, error: messageOf(error) })
     }
   }
 

@@ -1,18 +1,17 @@
 /**
- * Opens the store that the configuration names: SQLite in the data directory, memory with -dev, an etcd that the user
- * runs, or a member of etcd beside this server.
+ * Opens the configured store: SQLite in the data directory, memory with -dev, an external etcd, or the managed etcd.
  */
 import { openMemory, openSqlite } from '#store'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { embeddedStoreIn } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 
-/** Whether the store can only be opened with the other servers of the datacenter. */
+/** Whether the store can be opened only together with the datacenter's other servers. */
 export function needsOthers({ store }: RuntimeConfig): boolean {
   return store.kind === 'own-etcd'
 }
 
-/** Opens a store for which this server needs no other one. @throws STORE_ codes; nothing is left open then */
+/** Opens a store that does not depend on other servers. On failure, nothing is left open. @throws STORE_ codes */
 export async function openStore(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
   const { config, dataDir } = options
   const { metrics } = dependencies
@@ -28,9 +27,9 @@ export async function openStore(options: StoreOptions, dependencies: StoreDepend
 }
 
 /**
- * Opens the store that the servers of the datacenter keep together.
+ * Opens the managed etcd store, which the datacenter's servers run together. On failure, nothing is left running.
  *
- * @throws STORE_ and ETCD_ codes; the reason of the signal. Nothing is left running then
+ * @throws STORE_ and ETCD_ codes; the signal's reason
  */
 export async function openWithOthers(options: StoreOptions, dependencies: SharedStoreDependencies): Promise<OpenStore> {
   const { openOwnEtcd } = await import('./etcd-store.ts')

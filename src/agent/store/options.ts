@@ -1,4 +1,6 @@
-/** What a store is opened with, and what is known of it once it is open. */
+/**
+ * The options for opening a store, and the handle of an open store.
+ */
 import type { Clock, LogSink, Metrics, Random } from '#base'
 import type { GossipPool } from '#gossip'
 import type { TlsIdentity } from '#net'
@@ -7,7 +9,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 
 export interface StoreOptions {
   readonly config: RuntimeConfig
-  /** The directory of an embedded store whose data is moved into an etcd that is bootstrapped. */
+  /** The directory of an embedded store to migrate into a newly bootstrapped etcd. */
   readonly moveFrom?: string | undefined
   readonly nodeId: string
   readonly dataDir: string
@@ -19,31 +21,31 @@ export interface StoreDependencies {
   readonly metrics: Metrics
   readonly clock: Clock
   readonly random: Random
-  /** Aborted when the server stops before it has begun. */
+  /** Aborted if the server is stopped during startup. */
   readonly signal: AbortSignal
 }
 
-/** Needed in addition by a store that the servers of a datacenter keep together. */
+/** Additional dependencies of the managed etcd store. */
 export interface SharedStoreDependencies extends StoreDependencies {
-  /** The pool in which the servers find each other. */
+  /** The gossip pool in which the servers discover each other. */
   readonly lan: GossipPool
-  /** Called when the other servers have removed this one from the members of the store. */
+  /** Called when the other servers have removed this server from the store's membership. */
   readonly onRemoved: () => void
 }
 
 export interface OpenStore {
   readonly engine: Engine
-  /** The member of etcd beside this server, where there is one. */
+  /** The managed etcd member, if there is one. */
   readonly etcd?: {
-    /** Takes the member out of etcd, as its server leaves for good. */
+    /** Removes the member from etcd when its server leaves permanently. */
     leave(): Promise<void>
-    /** Puts the member's data aside, so that the next start joins the other servers anew. */
+    /** Moves the member's data aside, so that the next start joins as a new member. */
     putAside(): void
   }
-  /** The members of the store, where each server brings its own. */
+  /** The store's membership, if each server runs its own member. */
   readonly members?: StoreMembers
   /**
-   * Reads the client certificates of the store again; the returned function puts them in use.
+   * Re-reads the store's client certificates. The returned function activates them.
    *
    * @throws TLS_FILE_UNREADABLE, X509_ codes
    */
