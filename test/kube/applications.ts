@@ -20,6 +20,10 @@ export interface ApplicationOptions {
   readonly replicas?: number
   /** JavaScript that listens at port 8080; by default it answers requests. */
   readonly program?: string
+  /** Whether `program` gets an HTTP readiness probe at `/`. The default program always has one. */
+  readonly hasProbe?: boolean
+  /** Names the Deployment `NAME-VERSION`, so that several versions can share the Service. */
+  readonly version?: string
 }
 
 /** Makes a Deployment with the Service and ServiceAccount of its name. It answers "NAME in CONTEXT" at port 80 of the Service. */
@@ -27,14 +31,14 @@ export function deploy(
   clusters: Clusters,
   context: string,
   name: string,
-  { isInMesh = true, annotations = {}, replicas = 1, program }: ApplicationOptions = {},
+  { isInMesh = true, annotations = {}, replicas = 1, program, hasProbe = !program, version }: ApplicationOptions = {},
 ): void {
   const metadata = { name, labels: { [APPLICATION]: name } }
-  const labels = { app: name }
+  const labels = { app: name, ...(version && { version }) }
   const container = {
     ...{ name: 'main', image: 'hanse:0.1.0', command: ['node', '-e', program ?? server(`${name} in ${context}`)] },
     ports: [{ containerPort: 8080 }],
-    ...(program === undefined ? { readinessProbe: { httpGet: { path: '/', port: 8080 }, periodSeconds: 1 } } : {}),
+    ...(hasProbe ? { readinessProbe: { httpGet: { path: '/', port: 8080 }, periodSeconds: 1 } } : {}),
   }
   const template = {
     metadata: { labels, annotations: { ...(isInMesh ? INJECTED : {}), ...annotations } },
@@ -46,12 +50,12 @@ export function deploy(
       apiVersion: 'v1',
       kind: 'Service',
       metadata,
-      spec: { selector: labels, ports: [{ port: 80, targetPort: 8080 }] },
+      spec: { selector: { app: name }, ports: [{ port: 80, targetPort: 8080 }] },
     },
     {
       apiVersion: 'apps/v1',
       kind: 'Deployment',
-      metadata,
+      metadata: { ...metadata, name: version ? `${name}-${version}` : name },
       spec: { replicas, selector: { matchLabels: labels }, template },
     },
   ]

@@ -1,9 +1,9 @@
 /**
- * docs/kubernetes.md, word by word: every command and every file of it is used here, on two real clusters. One that no test
- * knows fails.
+ * Runs every command and file of docs/kubernetes.md and docs/kubernetes/ on two real clusters. The last test fails if a page has a
+ * command or file that no test used.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { after, before, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
@@ -22,36 +22,45 @@ const STATUS_INTERRUPTED = 130
 let clusters: Clusters
 let dc1: Installation
 let document: Guide
-/** Commands and files that nobody has used yet. */
+/** Commands and files that no test has used yet. */
 let unused: Set<string>
 
 before(() => {
-  document = readGuide(pathOf('docs/kubernetes.md'))
+  const pages = readdirSync(pathOf('docs/kubernetes')).map((name) => `docs/kubernetes/${name}`)
+  document = readGuide(...['docs/kubernetes.md', ...pages].map(pathOf))
   unused = new Set([...document.commands.map(({ command }) => command), ...document.files])
   clusters = new Clusters()
   dc1 = new Installation(clusters, 'dc1')
 })
 after(() => {
   if (clusters === undefined) return
-  // Helm cannot take a release away whose objects are of a kind that the cluster no longer knows.
+  // Helm cannot uninstall a release after the CRDs of its objects are gone.
   clusters.clean(['dc1'])
   removeGatewayApi(clusters, 'dc1')
   clusters.end()
 })
 
-/** The command of the document that begins so. */
+/** Finds a command by its prefix, and marks it as used. */
 function command(beginning: string): string {
   const found = commandOf(document, beginning).command
   unused.delete(found)
   return found
 }
 
-/** Writes the file of the document that has such a line. */
+/** Writes the first YAML block that matches `line`, and marks it as used. */
 function write(name: string, line: RegExp, change: (text: string) => string = (text) => text): void {
   const text = document.files.find((file) => line.test(file))
   assert.ok(text, `the document has no file with ${line}`)
   unused.delete(text)
   clusters.write(name, change(text))
+}
+
+/** Later examples replace the ServiceIntentions of `api`, and must not drop the quick start's caller. */
+async function assertFrontendCallsApi(): Promise<void> {
+  const read = dc1.consulAsManager('config read -kind service-intentions -name api')
+  assert.match(clusters.sh(read), /"Name": "frontend"/)
+  const call = command('kubectl exec deployment/frontend')
+  await clusters.until('frontend calls api', call, (text) => text === 'hello from dc2\n')
 }
 
 async function timed(t: TestContext, what: string, run: () => unknown): Promise<void> {
@@ -66,7 +75,7 @@ test('the image has the tag that the chart installs', () => {
   assert.equal(command('docker build'), `docker build -t ${global.image} .`)
 })
 
-test('two clusters are federated by one command, which goes on where it broke off', async (t) => {
+test('two clusters are federated by one command, which resumes after an interruption', async (t) => {
   const federate = command('hanse k8s federate')
   const steps = (output: string) => output.match(/^\d\./gm)?.length
   // Ends it while helm installs the secondary.
@@ -107,7 +116,7 @@ test('a pod calls a service of the other cluster by its name, until an intention
   }
 })
 
-test('an installation is taken away, with its data or without', async (t) => {
+test('a release is uninstalled, with or without its data', async (t) => {
   clusters.sh(dc1.consulAsManager('kv put kept before'))
   const uninstall = command('hanse k8s uninstall')
   await timed(t, 'hanse k8s uninstall', () => {
@@ -127,7 +136,7 @@ test('an installation is taken away, with its data or without', async (t) => {
   clusters.sh(uninstall.replace('dc2', 'dc1'))
 })
 
-test('the primary is installed by hand, and goes on with what an earlier installation left', async (t) => {
+test('the primary is installed by hand, and reuses the data of an earlier installation', async (t) => {
   write('values.yaml', /^ {2}datacenter: dc1$/m)
   write('proxydefaults.yaml', /^kind: ProxyDefaults$/m)
   assert.doesNotMatch(clusters.sh(command('hanse k8s preflight -context dc1')), /PROBLEM/)
@@ -141,7 +150,7 @@ test('the primary is installed by hand, and goes on with what an earlier install
   })
 })
 
-test('the web interface is reached, and takes the first token', () => {
+test('the web UI is reachable, and accepts the bootstrap token', () => {
   const forward = command('kubectl port-forward')
   const token = command('kubectl get secret consul-bootstrap-acl-token')
   const ask = 'curl --silent --show-error --insecure --retry 20 --retry-connrefused --retry-delay 1 --fail'
@@ -151,9 +160,19 @@ test('the web interface is reached, and takes the first token', () => {
   assert.match(page, /<html[\s\S]*"Policies":\[\{[^\]]*"global-management"/)
 })
 
+test('a snapshot is saved and restored', () => {
+  const exec = 'kubectl exec --stdin consul-server-0 --context dc1 --namespace consul -- sh -c'
+  const withToken = `${exec} 'CONSUL_HTTP_TOKEN=$(cat) consul snapshot`
+  clusters.sh(`umask 077; ${command('kubectl get secret consul-bootstrap-acl-token')} > management.token`)
+  for (const step of [`${withToken} save`, '(umask 077', 'hanse snapshot inspect']) clusters.sh(command(step))
+  clusters.sh(dc1.consulAsManager('kv put kept after'))
+  for (const step of [`${exec} 'cat >`, `${withToken} restore`]) clusters.sh(command(step))
+  assert.equal(clusters.sh(dc1.consulAsManager('kv get kept')), 'before\n')
+})
+
 test('the secondary is installed by hand, and each reads the other', async (t) => {
   clusters.sh(command('kubectl create namespace'))
-  await clusters.until('the federation secret is handed on', command('kubectl get secret consul-federation'))
+  await clusters.until('the federation secret is handed on', command('kubectl get secret consul-federation --context'))
   const apiUrl = clusters.sh(command('kubectl config view'))
   write('config-cluster2.yaml', /^ {2}datacenter: dc2$/m, (text) =>
     text.replace('<kubernetes-api-url-of-secondary>', apiUrl),
@@ -173,12 +192,13 @@ test('the secondary is installed by hand, and each reads the other', async (t) =
   )
   const alive = (text: string) => text.match(/ alive /g)?.length === 6
   await clusters.until('all servers are alive', members, alive)
-  // Nothing is different from what was installed.
+  // Neither command changes anything that was installed.
+  clusters.sh(command('kubectl get secret consul-federation --output'))
   clusters.sh(command('helm upgrade consul'))
   await clusters.until('all servers are alive', members, alive)
 })
 
-test('callers outside of the mesh reach a service in it, and a pod in it one outside, through gateways', async (t) => {
+test('ingress and terminating gateways carry traffic into and out of the mesh', async (t) => {
   write('gateways.yaml', /^terminatingGateways:$/m)
   write('ingress.yaml', /^kind: IngressGateway$/m)
   const outside = 'outside.default.svc.cluster.local'
@@ -199,9 +219,10 @@ test('callers outside of the mesh reach a service in it, and a pod in it one out
     const call = `kubectl exec deployment/frontend --context dc1 --container frontend -- timeout 5 wget -qO- http://${outside}`
     await clusters.until('a call gets out', call, (text) => text === 'outside in dc1')
   })
+  await assertFrontendCallsApi()
 })
 
-test('callers outside of the mesh reach a service as the Gateway API says', async (t) => {
+test('a Gateway and an HTTPRoute expose a service', async (t) => {
   write('shop.yaml', /^kind: HTTPRoute$/m)
   installGatewayApi(clusters, 'dc1')
   await timed(t, 'a Gateway answers', async () => {
@@ -210,10 +231,11 @@ test('callers outside of the mesh reach a service as the Gateway API says', asyn
     const answered = (text: string) => text === 'hello from dc2\n'
     await clusters.until('a call gets in', command('curl http://$(kubectl get gateway'), answered)
   })
+  await assertFrontendCallsApi()
   clusters.sh('kubectl delete --context dc2 --filename api.yaml --grace-period 1')
   clusters.sh('kubectl delete --context dc1 --filename frontend.yaml --grace-period 1')
 })
 
-test('no command and no file of the document is left out', () => {
+test('every command and file of the pages was used', () => {
   assert.deepEqual([...unused], [])
 })

@@ -1,11 +1,11 @@
 /**
- * The guide that users follow, as a list of what it has: files to write, and commands with the output that it prints.
+ * Extracts the YAML files and shell commands from Markdown pages, so that tests can run them.
  */
 import { readFileSync } from 'node:fs'
 
 export interface GuideCommand {
   readonly command: string
-  /** Lines that the guide shows under it. */
+  /** The output that the guide shows for the command. */
   readonly output: readonly string[]
 }
 
@@ -15,8 +15,8 @@ export interface Guide {
   readonly commands: readonly GuideCommand[]
 }
 
-export function readGuide(path: string): Guide {
-  const text = readFileSync(path, 'utf8')
+export function readGuide(...paths: readonly string[]): Guide {
+  const text = paths.map((path) => readFileSync(path, 'utf8')).join('\n')
   const blocks = [...text.matchAll(/^```(\w[\w-]*)\n([\s\S]*?)^```$/gm)]
   const files = blocks.flatMap(([, language, body = '']) => (language === 'yaml' ? [body] : []))
   const commands = blocks.flatMap(([, language, body = '']) => {
@@ -26,7 +26,7 @@ export function readGuide(path: string): Guide {
   return { files, commands }
 }
 
-/** Of a block that shows no output: a command each. */
+/** In a block without output, each line is a command. */
 const linesOf = (body: string): readonly GuideCommand[] =>
   body
     .trimEnd()
@@ -43,7 +43,7 @@ function commandsOf(body: string): readonly GuideCommand[] {
     })
 }
 
-/** The command that begins so; the guide must have exactly one. */
+/** Finds a command by its prefix. @throws unless exactly one command matches */
 export function commandOf({ commands }: Guide, beginning: string): GuideCommand {
   const found = commands.filter(({ command }) => command.startsWith(beginning))
   const [only] = found

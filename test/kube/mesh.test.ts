@@ -7,6 +7,7 @@ import { LONG } from '../support/long.ts'
 import { configure, deploy, endsOfCalls } from './applications.ts'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
+import { testTrafficManagement } from './traffic-management.ts'
 
 let clusters: Clusters
 let dc1: Installation
@@ -64,6 +65,9 @@ test('no call fails while the called pods, the servers, the controller and the g
     assert.deepEqual(Object.keys(ends), ['api in dc2'], `${what} in ${context}: ${JSON.stringify(ends)}`)
   }
 })
+
+// Runs here to reuse this file's federation.
+test('the examples of docs/traffic-management.md', (t) => testTrafficManagement(t, clusters))
 
 test('a pod that could answer before it is ready is not called until then', async () => {
   const delayed = (initialDelaySeconds: number) => {

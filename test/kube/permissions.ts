@@ -1,6 +1,7 @@
 /**
- * What accounts of a namespace may do in the cluster, as its roles and bindings say it, in the words of docs/kubernetes.md.
+ * Lists the RBAC permissions of a namespace's ServiceAccounts in the format of docs/kubernetes/permissions.md.
  */
+import { readFileSync } from 'node:fs'
 
 interface Rule {
   readonly apiGroups?: readonly string[]
@@ -16,7 +17,7 @@ interface Subject {
   readonly namespace?: string
 }
 
-/** A Role, a binding of one, or the same of the whole cluster. */
+/** A Role, RoleBinding, ClusterRole or ClusterRoleBinding. */
 export interface AccessObject {
   readonly kind: string
   readonly metadata: { readonly name: string; readonly namespace?: string }
@@ -28,7 +29,7 @@ export interface AccessObject {
 /** One rule of one account. */
 export interface Permission {
   readonly account: string
-  /** `secrets: list, watch`, with the group behind the resource as kubectl has it. */
+  /** `secrets: list, watch`, with the API group after the resource, as in kubectl. */
   readonly permission: string
   readonly where: string
 }
@@ -37,7 +38,7 @@ export interface Permission {
 export const asRows = (permissions: readonly Permission[]): readonly string[] =>
   permissions.map(({ account, permission, where }) => `${account} | ${permission} | ${where}`).sort()
 
-/** What is bound to accounts of the namespace, one by one or all together. */
+/** The rules bound to the namespace's ServiceAccounts, individually or through their group. */
 export function permissionsOf(namespace: string, objects: readonly AccessObject[]): readonly Permission[] {
   const everybody = `system:serviceaccounts:${namespace}`
   return objects.flatMap(({ metadata, roleRef, subjects = [] }) => {
@@ -47,9 +48,9 @@ export function permissionsOf(namespace: string, objects: readonly AccessObject[
     )
     const where =
       metadata.namespace === undefined
-        ? 'the cluster'
+        ? 'cluster'
         : metadata.namespace === namespace
-          ? 'its namespace'
+          ? 'release namespace'
           : `namespace ${metadata.namespace}`
     return subjects
       .filter((subject) => subject.name === everybody || subject.namespace === namespace)
@@ -65,18 +66,20 @@ function inWords({ apiGroups = [''], resources, resourceNames = [], nonResourceU
   return `${(things ?? nonResourceURLs).join(', ')}${names}: ${verbs.join(', ')}`
 }
 
-/** The table of the page, whose every row has a reason. @throws for a row without one */
-export function documentedPermissions(page: string): readonly Permission[] {
-  const [, table = ''] = /^\| account \| permission \| where \| why \|\n\|[-|]+\n((?:\|.*\n)+)/m.exec(page) ?? []
-  return table
-    .trimEnd()
-    .split('\n')
-    .map((row) => {
-      const [account = '', permission = '', where = '', why = ''] = row
-        .slice(1, -1)
-        .split('|')
-        .map((cell) => cell.trim().replaceAll('`', ''))
-      if (why === '') throw new Error(`docs/kubernetes.md gives no reason for "${row}"`)
-      return { account, permission, where }
-    })
+const PAGE = 'docs/kubernetes/permissions.md'
+
+/** The page's permission tables, starting with the base permissions. @throws if a row has no reason */
+export function documentedPermissions(): readonly (readonly Permission[])[] {
+  const page = readFileSync(new URL(`../../${PAGE}`, import.meta.url), 'utf8')
+  const tables = page.matchAll(/^\| Account \| Permission \| Scope \| Reason \|\n\|[-|]+\n((?:\|.*\n)+)/gm)
+  return [...tables].map(([, table = '']) => table.trimEnd().split('\n').map(parseRow))
+}
+
+function parseRow(row: string): Permission {
+  const [account = '', permission = '', where = '', why = ''] = row
+    .slice(1, -1)
+    .split('|')
+    .map((cell) => cell.trim().replaceAll('`', ''))
+  if (why === '') throw new Error(`${PAGE} gives no reason for "${row}"`)
+  return { account, permission, where }
 }

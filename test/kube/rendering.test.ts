@@ -4,7 +4,11 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
+import { readGuide } from './guide.ts'
+import { merged, primaryValues } from './installation.ts'
+import { asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './rendering.ts'
 
 const serversOf = async (values: object, flags: readonly string[] = []) =>
@@ -177,4 +181,19 @@ test("with injection by default, pods that opt out and those of the release's na
   assert.equal(others?.matchConditions?.at(-1)?.name, 'does-not-opt-out')
   assert.equal(own?.matchConditions?.at(-1)?.name, 'asks-for-it')
   assert.deepEqual(own?.objectSelector, { matchExpressions: [{ key: 'app', operator: 'NotIn', values: ['consul'] }] })
+})
+
+test('with all features enabled, the chart grants exactly the documented permissions', async () => {
+  const enabled = { enabled: true }
+  const connectInject = { ...enabled, cni: enabled, apiGateway: enabled }
+  const objects = await render(primaryValues({ connectInject, ingressGateways: enabled, terminatingGateways: enabled }))
+  assert.deepEqual(asRows(permissionsOf('mesh', objects)), asRows(documentedPermissions().flat()))
+})
+
+test("the production checklist's values all take effect, and add disruption budgets", async () => {
+  const [recommended = ''] = readGuide(fileURLToPath(new URL('../../docs/production.md', import.meta.url))).files
+  const values = merged(primaryValues({ connectInject: { enabled: true } }), parse(recommended))
+  assert.deepEqual(await withoutEffect(values), [])
+  const budgets = (await render(values)).filter(({ kind }) => kind === 'PodDisruptionBudget')
+  assert.deepEqual(budgets.map(({ metadata }) => metadata.name).sort(), ['consul-controller', 'consul-server'])
 })

@@ -3,14 +3,12 @@
  * permission without a reason, and secrets in Secrets only.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { Clusters } from './clusters.ts'
 import { Installation, primaryValues, SECRET } from './installation.ts'
 import { leaks } from './leaks.ts'
 import { type AccessObject, asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 
-const PAGE = new URL('../../docs/kubernetes.md', import.meta.url)
 const COMPONENTS = ['controller', 'mesh-gateway', 'server']
 /** Keys of Secrets that hold certificates, names and addresses, which everybody may know. */
 const PUBLIC_KEY = /^(?:ca\.crt|tls\.crt|caCert|namespace|serverConfigJSON)$/
@@ -67,7 +65,8 @@ test('all pods of a primary come up under the restricted Pod Security Standard',
 test('every permission in the cluster has its reason in the documentation, and no reason is without its permission', () => {
   const kinds = 'roles,rolebindings,clusterroles,clusterrolebindings'
   const objects = items<AccessObject>(`kubectl --context dc1 get ${kinds} --all-namespaces`)
-  assert.deepEqual(asRows(permissionsOf('consul', objects)), asRows(documentedPermissions(readFileSync(PAGE, 'utf8'))))
+  const [base = []] = documentedPermissions()
+  assert.deepEqual(asRows(permissionsOf('consul', objects)), asRows(base))
 })
 
 test('servers have no token of Kubernetes, and gateways only the one that shows servers who they are', () => {
