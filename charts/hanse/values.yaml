@@ -1,321 +1,321 @@
-# Values of the chart. README.md and values.schema.json are made from this file: a comment above a key describes it. "(type: …)" in
-# it names the type where the default does not tell, and ": This, That or Other." at its end lists all that Kubernetes takes there.
-# "(further values)" stands at the switch of a feature that is not there yet: what Consul's chart knows beside it is taken too.
+# Chart values. "npm run chart" generates README.md, values.schema.json and known-values.json from the comment above each key:
+# - "(type: …)" gives the type of a value whose default is null.
+# - A comment that ends with ": This, That or Other." lists the allowed values.
+# - "(further values)" marks the switch of an unsupported feature. The chart accepts and ignores any keys next to it.
 
-# The same as global.name, for values that have it so. (type: string)
+# Alias of global.name, for compatibility with Consul's chart. (type: string)
 fullnameOverride: null
 
 global:
-  # Prefix of the names of all objects, which cannot change later. Empty: the name of the release, followed by "-consul". (type: string)
+  # Prefix for all object names. Cannot be changed after installation. Defaults to "<release>-consul". (type: string)
   name: null
-  # Name of this cluster's datacenter. Each datacenter of a federation has a name of its own, which cannot change later.
+  # Name of this cluster's datacenter. Must be unique in the federation, and cannot be changed after installation.
   datacenter: dc1
-  # DNS domain of the datacenters.
+  # DNS domain for service discovery.
   domain: consul
-  # Image of servers, controller and gateways.
+  # Hanse image, used by servers, the controller, init containers and built-in gateways.
   image: hanse:0.1.0
-  # Image of Envoy, which runs beside the programs of injected pods.
+  # Envoy image, used by sidecars and gateways.
   imageEnvoy: envoyproxy/envoy:v1.40.2
-  # When the image is pulled: Always, IfNotPresent or Never.
+  # Image pull policy: Always, IfNotPresent or Never.
   imagePullPolicy: IfNotPresent
-  # Secrets for pulling the image, as `- name: …`.
+  # Image pull secrets for the chart's pods, as a list of `- name: …`. Not added to injected pods.
   imagePullSecrets: []
-  # How much is logged: trace, debug, info, warn or error.
+  # Log level: trace, debug, info, warn or error.
   logLevel: info
-  # Log as JSON, one object a line.
+  # Write logs as JSON, one object per line.
   logJSON: false
-  # DNS servers that are asked for names outside of the domain.
+  # Upstream DNS servers for names outside global.domain.
   recursors: []
-  # Turns off what is not set to be on by itself: the servers, the UI, DNS.
+  # Default for server.enabled, ui.enabled and dns.enabled when they are "-".
   enabled: true
-  # The same as global.acls.manageSystemACLs, for values that have it so.
+  # Alias of global.acls.manageSystemACLs, for compatibility with Consul's chart.
   bootstrapACLs: false
-  # Has no effect: components ask again for as long as it takes.
+  # Ignored: components retry indefinitely.
   consulAPITimeout: 5s
 
   metrics:
-    # Show metrics to Prometheus: those of all sidecars, unless connectInject.metrics.defaultEnabled says otherwise.
+    # Expose sidecar metrics to Prometheus. connectInject.metrics.defaultEnabled overrides this value.
     enabled: false
-    # Show those of the servers as well. With access control Prometheus needs a token with agent:read.
+    # Also expose server metrics. With ACLs, Prometheus needs a token with agent:read.
     enableAgentMetrics: false
-    # How long the servers go on showing a value that nothing has changed.
+    # Sets telemetry.prometheus_retention_time on the servers. Any positive duration enables the Prometheus format.
     agentMetricsRetentionTime: 1m
 
   tls:
-    # Encrypt and check all calls between components. A federation needs it.
+    # Use TLS between all components. Required for federation.
     enabled: false
-    # Serve the HTTP API by HTTPS only (port 8501).
+    # Serve the HTTP API only over HTTPS (port 8501).
     httpsOnly: true
-    # Accept only certificates of this authority between servers.
+    # Require a certificate from this CA on connections between servers, and verify the server name.
     verify: true
-    # Give certificates to client agents of Consul, outside of the cluster, that ask for one with auto_encrypt.tls.
+    # Issue certificates to Consul client agents outside the cluster that use auto_encrypt.tls.
     enableAutoEncrypt: false
-    # Further DNS names in the certificate of the servers.
+    # Additional DNS names for the server certificate.
     serverAdditionalDNSSANs: []
-    # Further IP addresses in the certificate of the servers.
+    # Additional IP addresses for the server certificate.
     serverAdditionalIPSANs: []
-    # Certificate of an authority that exists, such as that of the primary. Without it one is made.
+    # An existing CA certificate, such as the primary's. If unset, the controller generates a CA.
     caCert:
-      # Name of the Secret. (type: string)
+      # Name of the Secret that holds the CA certificate. (type: string)
       secretName: null
-      # Key in it. Empty: "tls.crt". (type: string)
+      # Key in that Secret. Defaults to "tls.crt". (type: string)
       secretKey: null
-    # Private key of that authority.
+    # The private key of the CA in global.tls.caCert.
     caKey:
-      # Name of the Secret. (type: string)
+      # Name of the Secret that holds the CA key. (type: string)
       secretName: null
-      # Key in it. Empty: "tls.key". (type: string)
+      # Key in that Secret. Defaults to "tls.key". (type: string)
       secretKey: null
 
   gossipEncryption:
-    # Make a key and encrypt gossip with it.
+    # Generate a gossip encryption key.
     autoGenerate: false
-    # Name of a Secret that has a key already; in a secondary that of the federation secret.
+    # Name of a Secret that holds an existing gossip key. In a secondary, use the federation secret.
     secretName: ""
-    # Key in it. Without secretName it has no effect.
+    # Key in that Secret. Ignored without secretName.
     secretKey: ""
 
   acls:
-    # Deny what is not allowed, and keep tokens, policies and logins of all components.
+    # Enable ACLs with a default-deny policy, and manage the tokens, policies and auth methods of all components.
     manageSystemACLs: false
-    # First token, where it exists already.
+    # An existing ACL bootstrap token.
     bootstrapToken:
-      # Name of the Secret. (type: string)
+      # Name of the Secret that holds the bootstrap token. (type: string)
       secretName: null
-      # Key in it. (type: string)
+      # Key in that Secret. (type: string)
       secretKey: null
-    # In the primary: make the token with which secondaries copy access control. It becomes part of the federation secret.
+    # Primary only. Create the token that secondaries use to replicate ACLs, and add it to the federation secret.
     createReplicationToken: false
-    # In a secondary: that token.
+    # Secondaries only. The ACL replication token.
     replicationToken:
-      # Name of the Secret. (type: string)
+      # Name of the Secret that holds the replication token. (type: string)
       secretName: null
-      # Key in it. (type: string)
+      # Key in that Secret. (type: string)
       secretKey: null
 
   federation:
-    # This datacenter is federated with others through mesh gateways.
+    # Federate this datacenter with others through mesh gateways.
     enabled: false
-    # In the primary: keep the Secret "<name>-federation", with all that a secondary needs.
+    # Primary only. Maintain the Secret "<name>-federation", which contains everything a secondary needs to join.
     createFederationSecret: false
-    # In a secondary: name of the primary datacenter. (type: string)
+    # Secondaries only. Name of the primary datacenter. (type: string)
     primaryDatacenter: null
-    # In a secondary: addresses of the primary's gateways, as host:port, where no federation secret names them.
+    # Secondaries only. Addresses (host:port) of the primary's mesh gateways, if no federation secret provides them.
     primaryGateways: []
-    # In a secondary with access control: URL of this cluster's Kubernetes API, as pods of the primary reach it. (type: string)
+    # Secondaries with ACLs only. URL of this cluster's Kubernetes API server. Must be reachable from the primary's pods. (type: string)
     k8sAuthMethodHost: null
 
   peering:
-    # Join datacenters by peering. (further values)
+    # Cluster peering. (further values)
     enabled: false
 
   secretsBackend:
     vault:
-      # Take keys and certificates from Vault. (further values)
+      # Read keys and certificates from Vault. (further values)
       enabled: false
 
 server:
-  # Run servers. "-": as global.enabled. Off is refused: servers outside of the cluster are not supported yet.
+  # Run servers. "-" inherits global.enabled. Cannot be false, because external servers are not supported yet.
   enabled: "-"
-  # How many servers: one keeps its data in SQLite, three or five have a member of etcd each.
+  # Number of servers (1, 3, 5 or 7). A single server stores its data in SQLite. Otherwise each server runs an etcd member.
   replicas: 3
-  # How many servers found the datacenter together; 1 is for a single server. Empty: as many as there are. (type: integer)
+  # Number of servers required to bootstrap the datacenter. Use 1 only with a single server. Defaults to server.replicas. (type: integer)
   bootstrapExpect: null
   # Size of each server's volume.
   storage: 10Gi
-  # Its storage class. Empty: the default of the cluster. (type: string)
+  # StorageClass of the server volumes. Defaults to the cluster's default class. (type: string)
   storageClass: null
-  # Requests and limits of a server.
+  # Resource requests and limits of each pod.
   resources:
     requests:
       memory: 200Mi
       cpu: 100m
     limits:
       memory: 1Gi
-  # Servers with a number below this one are left alone by an upgrade.
+  # Rolling update partition. Servers with a lower ordinal are not updated.
   updatePartition: 0
   disruptionBudget:
-    # Keep Kubernetes from draining so many servers at once that the others cannot decide.
+    # Create a PodDisruptionBudget, so that node drains do not break the quorum.
     enabled: true
-    # How many may be away. Empty: less than half. (type: integer)
+    # Maximum number of unavailable servers. Defaults to the largest number that preserves the quorum. (type: integer)
     maxUnavailable: null
-  # Settings for the servers, as JSON; see docs/configuration.md. Those that the chart makes itself win, and Helm names what lost.
+  # Additional server configuration as JSON; see docs/configuration.md. The chart's own settings take precedence, and Helm's notes list any
+  # that were overridden.
   extraConfig: |
     {}
-  # Volumes for the servers: `type` (secret or configMap), `name`, `items` (`key`, `path`), and `load: true` to read the
-  # settings in them. They are mounted at /consul/userconfig/<name>.
+  # Additional volumes, mounted at /consul/userconfig/<name>. Each has `type` (secret or configMap), `name` and optional `items` (`key`,
+  # `path`). Set `load: true` to load its files as server configuration.
   extraVolumes: []
-  # Open the ports of gossip and RPC (8300, 8301, 8302) on the servers' nodes, and tell others the nodes' addresses: for client agents
-  # outside of the cluster. Each server then needs a node of its own.
+  # Expose the RPC and gossip ports (8300, 8301, 8302) as host ports, and advertise the node's IP, for client agents outside the cluster.
+  # Each server then needs its own node.
   exposeGossipAndRPCPorts: false
   exposeService:
-    # Make a Service "<name>-expose-servers" by which the servers are reached from outside of the cluster. "-": no.
+    # Create the Service "<name>-expose-servers", which exposes the servers outside the cluster. "-" means false.
     enabled: "-"
-    # Its type: LoadBalancer, NodePort or ClusterIP.
+    # Service type: LoadBalancer, NodePort or ClusterIP.
     type: LoadBalancer
-    # Its ports on the nodes, with the type NodePort. Empty: Kubernetes chooses.
+    # Node ports for the type NodePort. Kubernetes assigns any that are unset.
     nodePort:
-      # Of the HTTP API. (type: integer)
+      # Node port for the HTTP API. (type: integer)
       http: null
-      # Of the HTTPS API. (type: integer)
+      # Node port for the HTTPS API. (type: integer)
       https: null
-      # Of gossip. (type: integer)
+      # Node port for LAN gossip. (type: integer)
       serf: null
-      # Of RPC. (type: integer)
+      # Node port for RPC. (type: integer)
       rpc: null
-    # Its annotations, as text. (type: string)
+    # Service annotations, as a YAML string. (type: string)
     annotations: null
-  # Variables of the servers' environment, by name.
+  # Additional environment variables for the servers, as a map.
   extraEnvironmentVars: {}
-  # Affinity of the pods. Empty: spread over nodes where there are several. (type: string)
+  # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
   affinity: null
-  # Tolerations of the pods. (type: string)
+  # Pod tolerations, as a YAML string. (type: string)
   tolerations: ""
-  # Node selector of the pods. (type: string)
+  # Pod node selector, as a YAML string. (type: string)
   nodeSelector: null
-  # Priority class of the pods.
+  # Pod priority class.
   priorityClassName: ""
-  # Annotations of the pods, as text. (type: string)
+  # Pod annotations, as a YAML string. (type: string)
   annotations: null
   service:
-    # Annotations of the Service, as text. (type: string)
+    # Service annotations, as a YAML string. (type: string)
     annotations: null
 
 controller:
-  # Config entries as custom resources (ProxyDefaults, ServiceIntentions, …). The controller itself always runs.
+  # Install the CRDs (ProxyDefaults, ServiceIntentions, …) and sync them to config entries. The controller runs even if this is false.
   enabled: true
-  # How many controllers: one works, the others take over.
+  # Number of controller pods. One is the leader, and all serve the webhooks. Use 2 in production.
   replicas: 1
-  # How much it logs. Empty: as global.logLevel.
+  # Log level of the controller. Defaults to global.logLevel.
   logLevel: ""
-  # Requests and limits of a controller.
+  # Resource requests and limits of each pod.
   resources:
     requests:
       memory: 80Mi
       cpu: 50m
     limits:
       memory: 250Mi
-  # Node selector of the pods. (type: string)
+  # Pod node selector, as a YAML string. (type: string)
   nodeSelector: null
-  # Tolerations of the pods. (type: string)
+  # Pod tolerations, as a YAML string. (type: string)
   tolerations: null
-  # Affinity of the pods. (type: string)
+  # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
   affinity: null
-  # Priority class of the pods.
+  # Pod priority class.
   priorityClassName: ""
 
 meshGateway:
-  # Run gateways, through which datacenters reach each other. A federation needs them.
+  # Run mesh gateways, which carry traffic between datacenters. Required for federation.
   enabled: false
-  # How many.
+  # Number of mesh gateway pods.
   replicas: 2
-  # What carries the traffic: Envoy or BuiltIn.
+  # Proxy implementation: Envoy or BuiltIn.
   proxy: Envoy
-  # Name of their service in the catalog.
+  # Service name of the gateways in the catalog.
   consulServiceName: mesh-gateway
-  # Port on which they listen in their pods.
+  # Port that the gateway container listens on.
   containerPort: 8443
-  # Open the same port on the node. (type: integer)
+  # Host port that maps to containerPort. (type: integer)
   hostPort: null
-  # Use the network of the node.
+  # Run the gateways in the host network.
   hostNetwork: false
-  # DNS policy of the pods. Empty: one with which they find the servers. (type: string)
+  # Pod DNS policy. Defaults to ClusterFirstWithHostNet with hostNetwork, so that the gateways can resolve the servers. (type: string)
   dnsPolicy: null
-  # Where other datacenters reach the gateways.
+  # The address that other datacenters use to reach the gateways.
   wanAddress:
-    # Service (its load balancer, node port or cluster IP), NodeIP, NodeName or Static.
+    # Source of the address. One of Service (its load balancer, node port or ClusterIP), NodeIP, NodeName and Static.
     source: Service
-    # Port with NodeIP, NodeName and Static.
+    # Port to advertise when the source is NodeIP, NodeName or Static.
     port: 443
-    # IP address or DNS name with Static.
+    # IP address or DNS name to advertise when the source is Static.
     static: ""
   service:
-    # Make a Service for the gateways.
+    # Create a Service for the gateways.
     enabled: true
-    # Its type: LoadBalancer, NodePort or ClusterIP.
+    # Service type: LoadBalancer, NodePort or ClusterIP.
     type: LoadBalancer
-    # Its port.
+    # Service port.
     port: 443
-    # Its port on the nodes, which the type NodePort needs. (type: integer)
+    # Node port. Required when the type is NodePort. (type: integer)
     nodePort: null
-    # Its annotations, as text. (type: string)
+    # Service annotations, as a YAML string. (type: string)
     annotations: null
-    # Further fields of its spec, as text. (type: string)
+    # Additional fields for the Service spec, as a YAML string. (type: string)
     additionalSpec: null
-  # Requests and limits of a gateway.
+  # Resource requests and limits of each pod.
   resources:
     requests:
       memory: 60Mi
       cpu: 50m
     limits:
       memory: 500Mi
-  # Affinity of the pods. Empty: spread over nodes where there are several. (type: string)
+  # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
   affinity: null
-  # Tolerations of the pods. (type: string)
+  # Pod tolerations, as a YAML string. (type: string)
   tolerations: null
-  # Node selector of the pods. (type: string)
+  # Pod node selector, as a YAML string. (type: string)
   nodeSelector: null
-  # Priority class of the pods.
+  # Pod priority class.
   priorityClassName: ""
-  # Annotations of the pods, as text. (type: string)
+  # Pod annotations, as a YAML string. (type: string)
   annotations: null
 
 connectInject:
-  # Let pods of applications be members of the mesh: those with the annotation "consul.hashicorp.com/connect-inject: true" get Envoy
-  # beside their programs.
+  # Inject an Envoy sidecar into pods that have the annotation "consul.hashicorp.com/connect-inject: true".
   enabled: false
-  # All pods, not only those with the annotation.
+  # Inject all pods, unless the annotation opts them out.
   default: false
-  # Taken for values written for Consul's chart: every pod of the controller injects.
+  # Ignored, and accepted for compatibility with Consul's chart. Use controller.replicas.
   replicas: 1
-  # Namespaces whose pods may be injected; "*" is all.
+  # Namespaces in which pods may be injected. "*" allows all.
   k8sAllowNamespaces: ["*"]
-  # Namespaces whose pods are not, whatever k8sAllowNamespaces says.
+  # Namespaces in which pods are never injected. Takes precedence over k8sAllowNamespaces.
   k8sDenyNamespaces: []
-  # Selector of the namespaces whose pods the injector is asked about, as text. (type: string)
+  # namespaceSelector of the injection webhook, as a YAML string. (type: string)
   namespaceSelector: null
-  # What becomes of pods while no injector answers: Fail or Ignore.
+  # Failure policy of the injection webhook. While no controller is running, Fail blocks pod creation (before Kubernetes 1.28, also for
+  # pods outside the mesh), and Ignore creates pods without a sidecar. Allowed values: Fail or Ignore.
   failurePolicy: Fail
-  # Which ServiceAccounts may log in as the service of their name, in whatever namespace they are. None does as "consul" or
-  # as a gateway. "" lets all others; null is the default.
+  # Selects the ServiceAccounts, in any namespace, that may log in as the service of the same name. No account can log in as "consul" or as
+  # a gateway. "" selects all accounts, and null restores the default.
   aclBindingRuleSelector: serviceaccount.name!=default
   transparentProxy:
-    # Take up all outgoing connections of a pod.
+    # Redirect the TCP traffic of injected pods to their sidecars.
     defaultEnabled: true
-    # Lead probes of the kubelet past the proxy.
+    # Rewrite HTTP and gRPC probes, so that the kubelet does not need mTLS.
     defaultOverwriteProbes: true
-    # Redirect IPv6 traffic to the proxy too. With false, IPv6 bypasses mTLS and intentions in both directions.
+    # Also redirect IPv6 traffic. If false, inbound and outbound IPv6 traffic bypasses mTLS and intentions.
     defaultRedirectIPv6: true
   cni:
-    # Lead the connections of pods to their proxies from each node, by a DaemonSet that may do so: for clusters that do not allow pods
-    # the capability NET_ADMIN.
+    # Install the redirection rules from a privileged DaemonSet (the redirector), so that application pods do not need NET_ADMIN.
     enabled: false
-    # Where its pods are, which need more rights than the Pod Security Standard "restricted" leaves them. Empty: in the namespace of the
-    # release.
+    # Namespace of the redirector. Must allow privileged pods. Defaults to the release namespace.
     namespace: ""
-    # Its port on the nodes, which pods reach.
+    # Host port on which the redirector accepts requests from pods.
     port: 20700
-    # Its resources.
+    # Resource requests and limits of each pod.
     resources:
       requests:
         memory: 50Mi
         cpu: 10m
       limits:
         memory: 200Mi
-  # How many seconds programs go on after their pod is told to end, so that nobody calls them any more when they stop. Needs Kubernetes
-  # 1.30; programs with a preStop hook of their own keep it.
+  # Seconds that application containers keep running after pod termination starts, so that callers can stop sending requests. Requires
+  # Kubernetes 1.30. Does not apply to containers that have their own preStop hook.
   drainSeconds: 2
   sidecarProxy:
-    # Threads of Envoy, where a pod does not say.
+    # Number of Envoy worker threads. A pod annotation can override it.
     concurrency: 2
-    # Resources of Envoy, where a pod does not say.
+    # Resource requests and limits of the sidecar. Pod annotations can override them.
     resources:
       requests:
         memory: 32Mi
         cpu: 20m
       limits: {}
   initContainer:
-    # Resources of the container that prepares a pod.
+    # Resource requests and limits of the injected init container.
     resources:
       requests:
         memory: 25Mi
@@ -323,161 +323,161 @@ connectInject:
       limits:
         memory: 200Mi
   metrics:
-    # Show the metrics of all sidecars to Prometheus. "-": as global.metrics.enabled says.
+    # Expose sidecar metrics to Prometheus. "-" inherits global.metrics.enabled.
     defaultEnabled: "-"
-    # Where, and under which path.
+    # Port that Prometheus scrapes.
     defaultPrometheusScrapePort: 20200
-    # The path.
+    # Path that Prometheus scrapes.
     defaultPrometheusScrapePath: /metrics
-    # Show the metrics of a pod's program with those of its sidecar: where they are, the pod's annotations say.
+    # Serve the application's metrics together with the sidecar's. Pod annotations set the application's metrics port and path.
     defaultEnableMerging: false
   apiGateway:
-    # Run a gateway for each Gateway resource with the class "consul", and lead requests as HTTPRoute and TCPRoute resources say. These are
-    # resources of the Kubernetes Gateway API, which has to be installed in the cluster before.
+    # Implement the Kubernetes Gateway API (Gateway, HTTPRoute and TCPRoute) for the GatewayClass "consul". Install the Gateway API CRDs
+    # first.
     enabled: false
     managedGatewayClass:
-      # Type of each gateway's Service: LoadBalancer, NodePort or ClusterIP.
+      # Service type of each gateway: LoadBalancer, NodePort or ClusterIP.
       serviceType: LoadBalancer
       deployment:
-        # How many pods each gateway has.
+        # Number of pods per gateway.
         defaultInstances: 1
-      # Requests and limits of a pod.
+      # Resource requests and limits of each pod.
       resources:
         requests:
           memory: 60Mi
           cpu: 50m
         limits:
           memory: 500Mi
-      # Node selector of the pods. (type: string)
+      # Pod node selector, as a YAML string. (type: string)
       nodeSelector: null
-      # Tolerations of the pods. (type: string)
+      # Pod tolerations, as a YAML string. (type: string)
       tolerations: null
 
 ui:
-  # Serve the web interface, and make a Service for it and the HTTP API. "-": as global.enabled.
+  # Serve the web UI, and create a Service for the UI and the HTTP API. "-" inherits global.enabled.
   enabled: "-"
   service:
-    # Make the Service.
+    # Create the UI Service.
     enabled: true
-    # Its type: LoadBalancer, NodePort or ClusterIP.
+    # Service type: LoadBalancer, NodePort or ClusterIP.
     type: ClusterIP
-    # Its ports on the nodes, with the type NodePort. Empty: Kubernetes chooses.
+    # Node ports for the type NodePort. Kubernetes assigns any that are unset.
     nodePort:
-      # Of HTTP. (type: integer)
+      # Node port for HTTP. (type: integer)
       http: null
-      # Of HTTPS. (type: integer)
+      # Node port for HTTPS. (type: integer)
       https: null
-    # Its annotations, as text. (type: string)
+    # Service annotations, as a YAML string. (type: string)
     annotations: null
 
 dns:
-  # Make a Service for DNS. "-": as global.enabled.
+  # Create a Service for DNS. "-" inherits global.enabled.
   enabled: "-"
-  # Its type: LoadBalancer, NodePort or ClusterIP.
+  # Service type: LoadBalancer, NodePort or ClusterIP.
   type: ClusterIP
-  # Its address in the cluster, for other DNS servers to forward to. (type: string)
+  # Fixed ClusterIP, so that other DNS servers can forward queries to it. (type: string)
   clusterIP: null
-  # Its annotations, as text. (type: string)
+  # Service annotations, as a YAML string. (type: string)
   annotations: null
 
 client:
-  # Client agents on all nodes. There are none: pods talk to the servers. (further values)
+  # Client agents on every node. Pods connect directly to the servers instead. (further values)
   enabled: "-"
 
 syncCatalog:
-  # Copy services between Kubernetes and the catalog. (further values)
+  # Sync services between Kubernetes and the catalog. (further values)
   enabled: false
 
 externalServers:
-  # Use servers outside of this cluster. (further values)
+  # Use servers outside this cluster. (further values)
   enabled: false
 
 ingressGateways:
-  # Run ingress gateways: callers from outside of the mesh reach services through them, as IngressGateway resources say.
+  # Run ingress gateways, which let clients outside the mesh call mesh services. Configure them with IngressGateway resources.
   enabled: false
-  # What holds for all of them, unless one says otherwise.
+  # Default values for all gateways of this kind.
   defaults:
-    # How many pods each has.
+    # Number of pods per gateway.
     replicas: 2
     service:
-      # Type of each gateway's Service: LoadBalancer, NodePort or ClusterIP.
+      # Service type: LoadBalancer, NodePort or ClusterIP.
       type: ClusterIP
-      # Its ports, each with its `port`, at which a listener of the IngressGateway resource has to be, and with `nodePort` that on the nodes.
+      # Service ports. Each has a `port`, which must match a listener in the IngressGateway resource, and an optional `nodePort`.
       ports:
         - port: 8080
         - port: 8443
-      # Its annotations, as text. Those of a gateway come to them. (type: string)
+      # Service annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
       annotations: null
-      # Further fields of its spec, as text. (type: string)
+      # Additional fields for the Service spec, as a YAML string. (type: string)
       additionalSpec: null
     serviceAccount:
-      # Annotations of the ServiceAccount, as text. Those of a gateway come to them. (type: string)
+      # ServiceAccount annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
       annotations: null
-    # Requests and limits of a pod.
+    # Resource requests and limits of each pod.
     resources:
       requests:
         memory: 60Mi
         cpu: 50m
       limits:
         memory: 500Mi
-    # How many seconds a pod has to end; it takes calls until 10 seconds before that.
+    # Termination grace period. The pod keeps accepting connections until 10 seconds before it ends.
     terminationGracePeriodSeconds: 30
-    # Affinity of the pods. Empty: spread over nodes where there are several. (type: string)
+    # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
     affinity: null
-    # Tolerations of the pods. (type: string)
+    # Pod tolerations, as a YAML string. (type: string)
     tolerations: null
-    # Node selector of the pods. (type: string)
+    # Pod node selector, as a YAML string. (type: string)
     nodeSelector: null
-    # Priority class of the pods.
+    # Pod priority class.
     priorityClassName: ""
-    # Annotations of the pods, as text. Those of a gateway come to them. (type: string)
+    # Pod annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
     annotations: null
-  # The gateways: each has a `name`, which is that of its IngressGateway resource, and any of the values above.
+  # The gateways to run. Each has a `name`, which must match its IngressGateway resource, and can override any value under `defaults`.
   gateways:
     - name: ingress-gateway
 
 terminatingGateways:
-  # Run terminating gateways: pods in the mesh reach services outside of it through them, as TerminatingGateway resources say.
+  # Run terminating gateways, which let mesh services call external services. Configure them with TerminatingGateway resources.
   enabled: false
-  # What holds for all of them, unless one says otherwise.
+  # Default values for all gateways of this kind.
   defaults:
-    # How many pods each has.
+    # Number of pods per gateway.
     replicas: 2
-    # Secrets and ConfigMaps with certificates for calls by TLS: `type` (secret or configMap), `name` and `items` (`key`, `path`). They are
-    # mounted at /consul/userconfig/<name>.
+    # Volumes with TLS certificates for external services, mounted at /consul/userconfig/<name>. Each has `type` (secret or configMap),
+    # `name` and optional `items` (`key`, `path`).
     extraVolumes: []
     serviceAccount:
-      # Annotations of the ServiceAccount, as text. Those of a gateway come to them. (type: string)
+      # ServiceAccount annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
       annotations: null
-    # Requests and limits of a pod.
+    # Resource requests and limits of each pod.
     resources:
       requests:
         memory: 60Mi
         cpu: 50m
       limits:
         memory: 500Mi
-    # Affinity of the pods. Empty: spread over nodes where there are several. (type: string)
+    # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
     affinity: null
-    # Tolerations of the pods. (type: string)
+    # Pod tolerations, as a YAML string. (type: string)
     tolerations: null
-    # Node selector of the pods. (type: string)
+    # Pod node selector, as a YAML string. (type: string)
     nodeSelector: null
-    # Priority class of the pods.
+    # Pod priority class.
     priorityClassName: ""
-    # Annotations of the pods, as text. Those of a gateway come to them. (type: string)
+    # Pod annotations, as a YAML string. Merged with each gateway's own annotations. (type: string)
     annotations: null
-  # The gateways: each has a `name`, which is that of its TerminatingGateway resource, and any of the values above.
+  # The gateways to run. Each has a `name`, which must match its TerminatingGateway resource, and can override any value under `defaults`.
   gateways:
     - name: terminating-gateway
 
 apiGateway:
-  # The API gateway of older charts. connectInject.apiGateway is that of today. (further values)
+  # The API gateway of older Consul charts. Use connectInject.apiGateway instead. (further values)
   enabled: false
 
 telemetryCollector:
-  # Run a collector of the proxies' metrics. (further values)
+  # Run a telemetry collector for proxy metrics. (further values)
   enabled: false
 
 prometheus:
-  # Run a Prometheus server for trying things out. (further values)
+  # Run a Prometheus server for demos. (further values)
   enabled: false

@@ -35,7 +35,7 @@ test('a datacenter without TLS, access control and federation becomes a primary 
   })
   assert.match(
     said,
-    /^These values have no effect:\n( {2}- .*\n)* {2}- global\.metrics\.enableGatewayMetrics: Consul's chart has it/m,
+    /^These values have no effect:\n( {2}- .*\n)* {2}- global\.metrics\.enableGatewayMetrics: only Consul's chart supports it/m,
   )
   await clusters.until('the server answers', dc1.consul('kv put kept before'))
   clusters.write('dc1.json', primary())

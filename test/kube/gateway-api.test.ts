@@ -44,7 +44,7 @@ const call = (path: string) =>
   `kubectl --context dc1 exec deployment/outside --container main -- node -e "require('https').get('https://consul-shop.consul.svc${path}', { rejectUnauthorized: false }, (r) => { console.log(r.statusCode); r.pipe(process.stdout) })"`
 
 test('a cluster that does not know the Gateway API is told so before anything is changed', () => {
-  assert.throws(() => dc1.apply(ON), /connectInject\.apiGateway\.enabled needs the Kubernetes Gateway API/)
+  assert.throws(() => dc1.apply(ON), /connectInject\.apiGateway\.enabled requires the Kubernetes Gateway API/)
 })
 
 test('a Gateway shows the certificate of its Secret and leads requests as its routes say', async () => {

@@ -35,10 +35,10 @@ test('what an upgrade cannot change is refused with what to do, and everything g
   const changed = (values: object) => () => dc1.apply({ global: GLOBAL, ...values })
   assert.throws(
     changed({ server: { replicas: 1 } }),
-    /server\.replicas cannot go from 3 to 1 at once: .* snapshot save/,
+    /cannot reduce server\.replicas from 3 to 1 in one step: .* snapshot save/,
   )
-  assert.throws(changed({ server: { storage: '20Gi' } }), /server\.storage is 10Gi here and cannot become 20Gi/)
-  assert.throws(changed({ global: { ...GLOBAL, datacenter: 'dc9' } }), /global\.datacenter is "dc1" here/)
+  assert.throws(changed({ server: { storage: '20Gi' } }), /cannot change server\.storage from 10Gi to 20Gi/)
+  assert.throws(changed({ global: { ...GLOBAL, datacenter: 'dc9' } }), /cannot change global\.datacenter from "dc1"/)
   assert.equal(clusters.sh(dc1.consul('kv get kept')), 'before\n')
 })
 

@@ -46,7 +46,7 @@ test('two datacenters of one name are refused before anything is installed', () 
   const federate = 'hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-datacenter dc1'
   assert.throws(
     () => clusters.sh(federate),
-    /Nothing was installed:\ndc2: values: .* give each datacenter a name of its own/,
+    /Nothing was installed:\ndc2: values: .* give each datacenter a unique name/,
   )
   assert.equal(clusters.sh('kubectl --context dc1 get namespace consul --ignore-not-found --output name'), '')
 })

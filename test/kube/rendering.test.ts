@@ -16,7 +16,7 @@ const serversOf = async (values: object, flags: readonly string[] = []) =>
 
 test('an upgrade to another name is refused with the value that keeps the servers', async () => {
   const servers = await serversOf({})
-  const said = /is "consul-consul" here and cannot become "shore": .* Set global\.name to "consul-consul"/
+  const said = /from "consul-consul" to "shore": .* Set global\.name to "consul-consul"/
   await assert.rejects(renderUpgrade({ global: { name: 'shore' } }, servers), said)
   await assert.rejects(renderUpgrade({ fullnameOverride: 'shore' }, servers), said)
   await assert.rejects(renderUpgrade({}, await serversOf({ fullnameOverride: 'shore' })), /global\.name to "shore"/)
@@ -58,7 +58,7 @@ test('every boolean that is null has its default', async () => {
   }
   await assert.rejects(
     render({ global: { tls: { enabled: null } } }),
-    /"global\.tls\.enabled" is empty: write true or false/,
+    /"global\.tls\.enabled" is empty: set it to true or false/,
   )
   assert.deepEqual(await render({ server: { enabled: null } }), await render({}))
 })
@@ -84,7 +84,7 @@ test('the selector of who may log in has its default when it is null, and is emp
 
 test('several servers that would each begin alone are refused, and no others', async () => {
   const values = { server: { bootstrapExpect: 1 } }
-  const said = /server\.bootstrapExpect is 1 and server\.replicas is 3: .* Leave server\.bootstrapExpect out/
+  const said = /server\.bootstrapExpect is 1 and server\.replicas is 3: .* Unset server\.bootstrapExpect/
   const running = async (replicas: number): Promise<readonly Rendered[]> =>
     (await serversOf({ server: { replicas } })).map((set) => ({ ...set, status: { readyReplicas: replicas } }))
   await assert.rejects(render(values), said)
@@ -112,12 +112,12 @@ test('settings of server.extraConfig that lose are named with what sets them, an
   const settings = { ...lost, ...taken, ports: { dns: -1, https: 8501, serf_wan: 8402 } }
   for (const extraConfig of [settings, JSON.stringify(settings)]) {
     assert.deepEqual(await withoutEffect({ global, server: { extraConfig } }), [
-      'data_dir in server.extraConfig: the chart sets it',
-      'encrypt in server.extraConfig: global.gossipEncryption sets it',
-      'log_level in server.extraConfig: global.logLevel sets it',
-      'ports.dns in server.extraConfig: the chart sets it',
-      'ui_config.enabled in server.extraConfig: ui.enabled sets it',
-      'verify_outgoing in server.extraConfig: global.tls.enabled sets it',
+      'data_dir in server.extraConfig: overridden by the chart',
+      'encrypt in server.extraConfig: overridden by global.gossipEncryption',
+      'log_level in server.extraConfig: overridden by global.logLevel',
+      'ports.dns in server.extraConfig: overridden by the chart',
+      'ui_config.enabled in server.extraConfig: overridden by ui.enabled',
+      'verify_outgoing in server.extraConfig: overridden by global.tls.enabled',
     ])
   }
   assert.deepEqual(await withoutEffect({ server: { extraConfig: { encrypt: 'secret', verify_outgoing: false } } }), [])
@@ -130,7 +130,7 @@ test('settings of server.extraConfig that lose are named with what sets them, an
 test('the key of a gossip Secret that has no name is said to have no effect', async () => {
   const said = async (gossipEncryption: object) => String(await withoutEffect({ global: { gossipEncryption } }))
   assert.match(await said({ secretKey: 'key' }), /^global\.gossipEncryption\.secretKey: .* does not encrypt gossip$/)
-  assert.match(await said({ secretKey: 'key', autoGenerate: true }), /autoGenerate makes the key$/)
+  assert.match(await said({ secretKey: 'key', autoGenerate: true }), /the key comes from autoGenerate$/)
   assert.equal(await said({ secretKey: 'key', secretName: 'gossip' }), '')
 })
 

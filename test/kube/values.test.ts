@@ -31,33 +31,33 @@ const listed = ({
 const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
   'a key that nothing reads': [
     primaryValues({ meshGatway: {} }),
-    /"meshGatway" is not known: did you mean "meshGateway"\?/,
+    /"meshGatway" is unknown: did you mean "meshGateway"\?/,
   ],
   'several keys that nothing reads': [
     primaryValues({ global: { imageK9S: 'x' }, servr: {} }),
-    /"global\.imageK9S" is not known.*"servr" is not known: did you mean "server"\?/s,
+    /"global\.imageK9S" is unknown.*"servr" is unknown: did you mean "server"\?/s,
   ],
   'tenants that do not see each other': [
     primaryValues({ global: { enableConsulNamespaces: true } }),
-    /global\.enableConsulNamespaces: there are no namespaces of Consul/,
+    /global\.enableConsulNamespaces: Consul namespaces are not supported/,
   ],
   'a federation without TLS': [
     primaryValues({ global: { tls: { enabled: false } } }),
-    /global\.federation\.enabled needs global\.tls\.enabled/,
+    /global\.federation\.enabled requires global\.tls\.enabled/,
   ],
   'a secondary that is called like its primary': [
     merged(secondary, { global: { datacenter: 'dc1' } }),
-    /global\.datacenter is "dc1", global\.federation\.primaryDatacenter is "dc1"; give each datacenter a name of its own/,
+    /global\.datacenter is "dc1", global\.federation\.primaryDatacenter is "dc1"; give each datacenter a unique name/,
   ],
   'a secondary whose API nobody can ask': [
     merged(secondary, { global: { federation: { k8sAuthMethodHost: null } } }),
-    /needs global\.federation\.k8sAuthMethodHost/,
+    /requires global\.federation\.k8sAuthMethodHost/,
   ],
   'two servers': [primaryValues({ server: { replicas: 2 } }), /server\.replicas is 2: it must be 1, 3, 5 or 7/],
-  'a datacenter without servers': [primaryValues({ global: { enabled: false } }), /turns the servers off/],
+  'a datacenter without servers': [primaryValues({ global: { enabled: false } }), /disables the servers/],
   'a section whose lines are all commented out': [
     primaryValues({ global: { gossipEncryption: null } }),
-    /"global\.gossipEncryption" is empty: leave its line out as well/,
+    /"global\.gossipEncryption" is empty: remove the key/,
   ],
   'a key that nothing reads in a list': [
     primaryValues({ server: { extraVolumes: [{ type: 'secret', name: 'more', loads: true }] } }),
@@ -69,38 +69,38 @@ const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
   ],
   'several values of another type': [
     primaryValues({ server: { replicas: 'three' }, global: { tls: { verify: 'maybe' } } }),
-    /global\.tls\.verify is "maybe": it must be true or false.*server\.replicas is "three": it must be a whole number/s,
+    /global\.tls\.verify is "maybe": it must be true or false.*server\.replicas is "three": it must be an integer/s,
   ],
   'text with a template that is not there': [
     primaryValues({ server: { affinity: '{{ include "consul.zone" . }}' } }),
-    /server\.affinity uses the template "consul\.zone", which is not one of this chart/,
+    /server\.affinity uses the template "consul\.zone", which this chart does not define/,
   ],
   'a secondary that does not name its primary, nor its own API': [
     merged(secondary, { global: { federation: { primaryDatacenter: null, k8sAuthMethodHost: null } } }),
-    /needs global\.federation\.k8sAuthMethodHost.*set global\.federation\.primaryDatacenter to the name of the primary/s,
+    /requires global\.federation\.k8sAuthMethodHost.*set global\.federation\.primaryDatacenter to the name of the primary/s,
   ],
   'a primary that only the settings of the servers name, without what a secondary needs': [
     primaryValues({
       global: { federation: { createFederationSecret: false } },
       server: { extraConfig: '{"primary_datacenter": "vm-west", "primary_gateways": ["203.0.113.7:8443"]}' },
     }),
-    /a secondary needs global\.tls\.caCert.*needs global\.federation\.k8sAuthMethodHost/s,
+    /a secondary requires global\.tls\.caCert.*requires global\.federation\.k8sAuthMethodHost/s,
   ],
   'two names for the primary': [
     merged(secondary, { server: { extraConfig: 'primary_datacenter = "vm-west"' } }),
-    /server\.extraConfig names the primary "vm-west" and global\.federation\.primaryDatacenter "dc1"/,
+    /server\.extraConfig sets primary_datacenter to "vm-west", but global\.federation\.primaryDatacenter is "dc1"/,
   ],
   'gateways that no resource and no caller could name': [
     listed({ ingress: [{ name: 'mesh-gateway' }, { replica: 2 }], terminating: ['exit', { name: 'Exit' }] }),
-    /gateways\[1\]\.replica" is not known: did you mean .*terminatingGateways\.gateways\[0\] is "exit": it must be names/s,
+    /gateways\[1\]\.replica" is unknown: did you mean .*terminatingGateways\.gateways\[0\] is "exit": it must be a map/s,
   ],
   'gateways that would take the place of others': [
     listed({ ingress: [{ name: 'mesh-gateway' }, { name: 'a' }], terminating: [{ name: 'a' }, {}] }),
-    /"mesh-gateway", which is the name of the mesh gateways.*"a", which is the name of ingressGateways\.gateways\[1\].*gateways\[1\] has no name/s,
+    /"mesh-gateway", which is already used by the mesh gateways.*"a", which is already used by ingressGateways\.gateways\[1\].*gateways\[1\] has no name/s,
   ],
   'ports at which an ingress gateway cannot listen': [
     listed({ ingress: [{ name: 'edge', service: { ports: [{ port: 8080 }, { port: 70_000 }, { port: 20_600 }] } }] }),
-    /has \{"port":70000\}: each must be as "- port: 8080".*has 20600, at which every gateway says that it is ready/s,
+    /contains \{"port":70000\}: each entry must have the form "- port: 8080".*contains 20600, which is reserved for the gateway's readiness probe/s,
   ],
   'a log level that servers would end at': [
     primaryValues({ global: { logLevel: 'verbose' } }),

@@ -1,15 +1,15 @@
 {{/*
-Gateways of all kinds: the values of ingress and terminating gateways, each taken together with the defaults of its kind, and what their
-pods have in common with those of mesh gateways.
+Gateway helpers: merge each ingress and terminating gateway's values with the defaults of its kind, and define the pod spec fragments that
+all gateways share, including mesh gateways.
 */}}
 
-{{/* The sections of the values that list gateways, each with the kind that they are. */}}
+{{/* Maps each values section that lists gateways to the gateway kind. */}}
 {{- define "hanse.listedGateways" -}}
 {"ingressGateways": "ingress-gateway", "terminatingGateways": "terminating-gateway"}
 {{- end -}}
 
-{{/* Looks at the keys of every listed gateway, as "hanse.lookAtKeys" does, and completes each from the defaults, in place. */}}
-{{- define "hanse.takeGateways" -}}
+{{/* Validates the keys of each listed gateway with "hanse.checkKeys", and fills in the defaults in place. */}}
+{{- define "hanse.normalizeGateways" -}}
 {{- $all := . -}}
 {{- range $section, $kind := include "hanse.listedGateways" . | fromJson -}}
 {{- $listed := get $all.values $section -}}
@@ -19,17 +19,17 @@ pods have in common with those of mesh gateways.
 {{- range $at, $gateway := $listed.gateways -}}
 {{- $path := printf "%s.gateways[%d]" $section $at -}}
 {{- if kindIs "map" $gateway -}}
-{{- include "hanse.lookAtKeys" (dict "values" $gateway "known" $known "consul" $consul "path" (printf "%s." $path) "found" $all.found "isPart" true) -}}
+{{- include "hanse.checkKeys" (dict "values" $gateway "known" $known "consul" $consul "path" (printf "%s." $path) "found" $all.found "isPart" true) -}}
 {{- include "hanse.completeGateway" (dict "values" $gateway "known" $known "defaults" $listed.defaults) -}}
 {{- else -}}
-{{- $_ := set $all.found "refused" (append $all.found.refused (printf "%s is %q: it must be names with their values, among them the name of the gateway" $path (toString $gateway))) -}}
+{{- $_ := set $all.found "refused" (append $all.found.refused (printf "%s is %q: it must be a map that includes the gateway's name" $path (toString $gateway))) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}{{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Gives a gateway what it does not say itself. Annotations of both are put together where they are written. */}}
+{{/* Fills in the defaults that a gateway does not override. Annotations are merged later, by "hanse.gatewayAnnotations". */}}
 {{- define "hanse.completeGateway" -}}
 {{- $values := .values -}}{{- $known := .known -}}
 {{- range $key, $value := .defaults -}}
@@ -43,55 +43,55 @@ pods have in common with those of mesh gateways.
 {{- end -}}
 {{- end -}}
 
-{{/* Annotations of one gateway and of all of its kind, of which the former count where both say something; nothing where there are none. */}}
+{{/* Merges a gateway's annotations with the default annotations. The gateway's own take precedence. Renders nothing if there are none. */}}
 {{- define "hanse.gatewayAnnotations" -}}
 {{- $all := dict -}}{{- $root := last . -}}
 {{- range initial . -}}{{- with . -}}{{- $all = merge $all (include "hanse.asYaml" (list . $root) | fromYaml) -}}{{- end -}}{{- end -}}
 {{- with $all -}}{{- dict "annotations" . | toYaml -}}{{- end -}}
 {{- end -}}
 
-{{/* Names of objects and services that gateways cannot have, each with whose they are, in JSON. */}}
-{{- define "hanse.takenNames" -}}
-{{- dict "consul" "the servers" "server" "the servers" "controller" "the controller" "controller-webhook" "the controller" "ui" "the web interface" "dns" "DNS" "expose-servers" "the servers" "auth-method" "the servers" "mesh-gateway" "the mesh gateways" .Values.meshGateway.consulServiceName "the mesh gateways" | toJson -}}
+{{/* Names that a gateway cannot use, as a JSON map from the name to the component that uses it. */}}
+{{- define "hanse.reservedNames" -}}
+{{- dict "consul" "the servers" "server" "the servers" "controller" "the controller" "controller-webhook" "the controller" "ui" "the web UI" "dns" "DNS" "expose-servers" "the servers" "auth-method" "the servers" "mesh-gateway" "the mesh gateways" .Values.meshGateway.consulServiceName "the mesh gateways" | toJson -}}
 {{- end -}}
 
-{{/* What keeps listed gateways from working, as a list in JSON. */}}
-{{- define "hanse.refusedGateways" -}}
-{{- $root := . -}}{{- $refuse := list -}}
+{{/* Validation errors for the listed gateways, as a JSON list. */}}
+{{- define "hanse.gatewayErrors" -}}
+{{- $root := . -}}{{- $errors := list -}}
 {{- $prefix := include "hanse.name" . -}}
 {{- $longest := sub 62 (len $prefix) -}}
-{{- $taken := include "hanse.takenNames" . | fromJson -}}
+{{- $taken := include "hanse.reservedNames" . | fromJson -}}
 {{- range $section, $kind := include "hanse.listedGateways" . | fromJson -}}
 {{- $listed := get $root.Values $section -}}
 {{- if $listed.enabled -}}
 {{- range $at, $gateway := $listed.gateways -}}
 {{- $path := printf "%s.gateways[%d]" $section $at -}}
 {{- $name := $gateway.name | default "" -}}
-{{- if not $name -}}{{- $refuse = append $refuse (printf "%s has no name: give it the one that its resource and its intentions have" $path) -}}
-{{- else if not (and (regexMatch "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$" $name) (le (len $name) (int $longest))) -}}{{- $refuse = append $refuse (printf "%s.name is %q: it must be at most %d small letters, digits and -" $path $name $longest) -}}
-{{- else if hasKey $taken $name -}}{{- $refuse = append $refuse (printf "%s.name is %q, which is the name of %s: give it another one" $path $name (get $taken $name)) -}}
+{{- if not $name -}}{{- $errors = append $errors (printf "%s has no name: set the name that its custom resource and intentions use" $path) -}}
+{{- else if not (and (regexMatch "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$" $name) (le (len $name) (int $longest))) -}}{{- $errors = append $errors (printf "%s.name is %q: it must be a DNS label (lowercase letters, digits and -) of at most %d characters" $path $name $longest) -}}
+{{- else if hasKey $taken $name -}}{{- $errors = append $errors (printf "%s.name is %q, which is already used by %s: choose another name" $path $name (get $taken $name)) -}}
 {{- else -}}{{- $_ := set $taken $name $path -}}{{- end -}}
 {{- if eq $kind "ingress-gateway" -}}
 {{- $ports := dict -}}
-{{- if not $gateway.service.ports -}}{{- $refuse = append $refuse (printf "%s.service.ports is empty: name the ports of its listeners, as \"- port: 8080\"" $path) -}}{{- end -}}
+{{- if not $gateway.service.ports -}}{{- $errors = append $errors (printf "%s.service.ports is empty: list the listener ports, for example \"- port: 8080\"" $path) -}}{{- end -}}
 {{- range $each := $gateway.service.ports -}}
 {{- $port := "" -}}{{- if kindIs "map" $each -}}{{- $port = toString $each.port -}}{{- end -}}
-{{- if not (and (regexMatch "^[0-9]{1,5}$" $port) (ge (int $port) 1) (le (int $port) 65535)) -}}{{- $refuse = append $refuse (printf "%s.service.ports has %s: each must be as \"- port: 8080\", with a number from 1 to 65535" $path (toJson $each)) -}}
-{{- else if eq $port (include "hanse.readyPort" $root) -}}{{- $refuse = append $refuse (printf "%s.service.ports has %s, at which every gateway says that it is ready: take another one" $path $port) -}}
-{{- else if hasKey $ports $port -}}{{- $refuse = append $refuse (printf "%s.service.ports has %s twice: leave one out" $path $port) -}}
+{{- if not (and (regexMatch "^[0-9]{1,5}$" $port) (ge (int $port) 1) (le (int $port) 65535)) -}}{{- $errors = append $errors (printf "%s.service.ports contains %s: each entry must have the form \"- port: 8080\", with a port from 1 to 65535" $path (toJson $each)) -}}
+{{- else if eq $port (include "hanse.readyPort" $root) -}}{{- $errors = append $errors (printf "%s.service.ports contains %s, which is reserved for the gateway's readiness probe: choose another port" $path $port) -}}
+{{- else if hasKey $ports $port -}}{{- $errors = append $errors (printf "%s.service.ports contains %s twice: remove the duplicate" $path $port) -}}
 {{- else -}}{{- $_ := set $ports $port true -}}{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- toJson $refuse -}}
+{{- toJson $errors -}}
 {{- end -}}
 
-{{/* Where Envoys of gateways say that they are ready, as those of pods do. */}}
+{{/* Envoy's readiness port. Gateways use the same port as sidecars. */}}
 {{- define "hanse.readyPort" -}}20600{{- end -}}
 
-{{/* What the controller is told of listed gateways, as a list in JSON. */}}
+{{/* The controller's settings for the listed gateways, as a JSON list. */}}
 {{- define "hanse.gatewaySettings" -}}
 {{- $root := . -}}{{- $gateways := list -}}
 {{- range $section, $kind := include "hanse.listedGateways" . | fromJson -}}
@@ -107,10 +107,10 @@ pods have in common with those of mesh gateways.
 {{- toJson $gateways -}}
 {{- end -}}
 
-{{/* What the controller is told of API gateways, in JSON. */}}
+{{/* The controller's settings for API gateways, as JSON. */}}
 {{- define "hanse.apiGatewaySettings" -}}
 {{- $class := .Values.connectInject.apiGateway.managedGatewayClass -}}
-{{- $manifests := list -}}{{- $taken := include "hanse.takenNames" . | fromJson | keys -}}
+{{- $manifests := list -}}{{- $taken := include "hanse.reservedNames" . | fromJson | keys -}}
 {{- if .Values.connectInject.apiGateway.enabled -}}
 {{- range include "hanse.gatewaySettings" . | fromJsonArray -}}{{- $taken = append $taken .name -}}{{- end -}}
 {{- $service := dict "type" $class.serviceType "ports" list -}}
@@ -122,7 +122,7 @@ pods have in common with those of mesh gateways.
 {{- dict "enabled" .Values.connectInject.apiGateway.enabled "className" "consul" "manifests" $manifests "taken" (sortAlpha $taken) | toJson -}}
 {{- end -}}
 
-{{/* Volumes of a gateway's pod with Envoy. */}}
+{{/* Volumes of an Envoy gateway pod. */}}
 {{- define "hanse.gatewayVolumes" -}}
 - name: tmp
   emptyDir: {}
@@ -133,19 +133,19 @@ pods have in common with those of mesh gateways.
 {{- end }}
 {{- end -}}
 {{- define "hanse.loginVolume" -}}
-# Shows the servers who this is, and is good for nothing in Kubernetes itself.
+# The gateway logs in to the servers with this token. Its ServiceAccount has no Kubernetes permissions.
 - name: login
   projected:
     sources:
       - serviceAccountToken: { path: token, expirationSeconds: 3600 }
 {{- end -}}
 
-{{/* The container that prepares a gateway. @param list: its component, the root */}}
-{{- define "hanse.gatewayPreparation" -}}
+{{/* A gateway's init container. @param list: component, root context */}}
+{{- define "hanse.gatewayInitContainer" -}}
 {{- $component := index . 0 -}}{{- $root := index . 1 -}}
 {{- $global := $root.Values.global -}}
 {{- $servers := printf "%s-server.%s.svc" (include "hanse.name" $root) $root.Release.Namespace -}}
-# Waits until the controller has registered the gateway, and writes what Envoy is started with.
+# Waits until the controller has registered the gateway, then writes Envoy's bootstrap config.
 - name: {{ $component }}-init
   image: {{ include "hanse.image" $root | quote }}
   imagePullPolicy: {{ $global.imagePullPolicy | default "IfNotPresent" }}
@@ -171,7 +171,7 @@ pods have in common with those of mesh gateways.
     - -node=$(NODE_NAME)
     - -folder=/consul/{{ $component }}
     {{- if and (eq $component "mesh-gateway") $root.Values.meshGateway.hostNetwork }}
-    # Envoy's admin interface has no authentication, and 127.0.0.1 is that of the node.
+    # Envoy's admin interface has no authentication, and with hostNetwork 127.0.0.1 is shared with the node.
     - -admin-socket=/tmp/envoy-admin.sock
     {{- end }}
     - -http-addr={{ include "hanse.apiScheme" $root }}://{{ $servers }}:{{ include "hanse.apiPort" $root }}
@@ -191,7 +191,7 @@ pods have in common with those of mesh gateways.
     limits: { memory: 200Mi }
 {{- end -}}
 
-{{/* The beginning of the container with Envoy, to its volumes. @param list: its component, the root */}}
+{{/* The first part of the Envoy container spec, up to its volume mounts. @param list: component, root context */}}
 {{- define "hanse.gatewayEnvoy" -}}
 {{- $component := index . 0 -}}{{- $root := index . 1 -}}
 - name: {{ $component }}
@@ -199,7 +199,7 @@ pods have in common with those of mesh gateways.
   imagePullPolicy: {{ $root.Values.global.imagePullPolicy | default "IfNotPresent" }}
   securityContext:
     {{- include "hanse.containerSecurity" $root | nindent 4 }}
-  # With hot restart it would claim a socket that, in the network of a node, another Envoy may have.
+  # Hot restart binds a socket that would conflict with other Envoys in the host network.
   command: [envoy, --config-path, /consul/{{ $component }}/envoy-bootstrap.json, --log-level, warning, --disable-hot-restart]
   volumeMounts:
     - { name: tmp, mountPath: /tmp }
@@ -207,16 +207,16 @@ pods have in common with those of mesh gateways.
 {{- end -}}
 
 {{/*
-What runs a gateway at the edge of the mesh. @param list: its kind, what the values say of it, the defaults of its kind, the root. Of
-API gateways "GATEWAY-NAME" stands for the name, and the controller adds the ports.
+The ServiceAccount, Service and Deployment of an ingress, terminating or API gateway. For API gateways, the controller replaces the
+placeholder "GATEWAY-NAME" and adds the ports. @param list: kind, the gateway's values, the defaults of its kind, root context
 */}}
 {{- define "hanse.edgeGateway" -}}
 {{- $kind := index . 0 -}}{{- $gateway := index . 1 -}}{{- $defaults := index . 2 -}}{{- $root := index . 3 -}}
 {{- $labels := include "hanse.labels" $root -}}
 {{- $canSleep := semverCompare ">=1.30-0" $root.Capabilities.KubeVersion.Version -}}
 {{- $object := printf "%s-%s" (include "hanse.name" $root) $gateway.name -}}
-{{- $isExit := eq $kind "terminating-gateway" -}}
-{{- $ports := ternary (list (dict "port" 8443)) ($gateway.service | default dict).ports $isExit -}}
+{{- $isTerminating := eq $kind "terminating-gateway" -}}
+{{- $ports := ternary (list (dict "port" 8443)) ($gateway.service | default dict).ports $isTerminating -}}
 {{- $seconds := $gateway.terminationGracePeriodSeconds | default 30 | int -}}
 ---
 apiVersion: v1
@@ -231,7 +231,7 @@ metadata:
   {{- . | nindent 2 }}
   {{- end }}
 automountServiceAccountToken: false
-{{- if not $isExit }}
+{{- if not $isTerminating }}
 {{- $service := $gateway.service }}
 ---
 apiVersion: v1
@@ -277,7 +277,7 @@ metadata:
 spec:
   replicas: {{ $gateway.replicas }}
   strategy:
-    # A new gateway is ready before an old one goes.
+    # Start a new pod before stopping an old one.
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels:
@@ -306,7 +306,7 @@ spec:
         {{- $isLow := eq $kind "api-gateway" }}
         {{- range $ports }}{{- if lt (int .port) 1024 }}{{- $isLow = true }}{{- end }}{{- end }}
         {{- if $isLow }}
-        # Lets Envoy, which is not root, listen at ports below 1024.
+        # Lets Envoy bind ports below 1024 without running as root.
         sysctls:
           - { name: net.ipv4.ip_unprivileged_port_start, value: "0" }
         {{- end }}
@@ -318,7 +318,7 @@ spec:
           {{- include "hanse.extraVolume" . | nindent 10 }}
         {{- end }}
       initContainers:
-        {{- include "hanse.gatewayPreparation" (list $kind $root) | nindent 8 }}
+        {{- include "hanse.gatewayInitContainer" (list $kind $root) | nindent 8 }}
       containers:
         {{- include "hanse.gatewayEnvoy" (list $kind $root) | nindent 8 }}
             {{- range $gateway.extraVolumes }}
@@ -329,7 +329,7 @@ spec:
             - { name: gateway-{{ .port }}, containerPort: {{ .port }} }
             {{- end }}
             - { name: ready, containerPort: {{ include "hanse.readyPort" $root }} }
-          # Takes connections until callers have heard that it goes. Those that are left then end with Envoy.
+          # Keep accepting connections until clients have seen the endpoint removal. Envoy closes the remaining ones when it exits.
           lifecycle:
             {{- $sleep := max (sub $seconds 10) 1 }}
             {{- if $canSleep }}
@@ -337,7 +337,7 @@ spec:
             {{- else }}
             preStop: { exec: { command: [sleep, "{{ $sleep }}"] } }
             {{- end }}
-          # Envoy is ready once it listens at all that it was told. One that starts is asked often, one that runs seldom.
+          # Envoy is ready once all its listeners are up. Probe often during startup, and less often afterwards.
           startupProbe:
             httpGet: { path: /ready, port: ready }
             periodSeconds: 1

@@ -1,4 +1,4 @@
-{{/* Prefix of all names. */}}
+{{/* Prefix for all object names. */}}
 {{- define "hanse.name" -}}
 {{- if .Values.global.name -}}
 {{- .Values.global.name | trunc 63 | trimSuffix "-" -}}
@@ -7,7 +7,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Labels of all objects; those of the reference, by which scripts and dashboards choose. */}}
+{{/* Labels for all objects. They match Consul's chart, because scripts and dashboards select by them. */}}
 {{- define "hanse.labels" -}}
 app: consul
 chart: consul-helm
@@ -15,16 +15,16 @@ heritage: {{ .Release.Service }}
 release: {{ .Release.Name }}
 {{- end -}}
 
-{{/* Named templates of Consul's chart, which text in values uses. */}}
+{{/* Named templates from Consul's chart, which templated strings in values may include. */}}
 {{- define "consul.name" -}}consul{{- end -}}
 {{- define "consul.fullname" -}}{{- include "hanse.name" . -}}{{- end -}}
 {{- define "consul.chart" -}}consul-helm{{- end -}}
 
-{{/* The image of all pods. One of Consul, which values written for its chart name, has no program of ours. */}}
+{{/* The Hanse image. If values written for Consul's chart name a Consul image, the default is used instead. */}}
 {{- define "hanse.image" -}}
 {{- if or (not .Values.global.image) (include "hanse.isConsulImage" .) -}}hanse:{{ .Chart.AppVersion }}{{- else -}}{{- .Values.global.image -}}{{- end -}}
 {{- end -}}
-{{/* The image of Envoy in pods. Values written for Consul's chart may name one that is too old. */}}
+{{/* The Envoy image. If values written for Consul's chart name an unsupported version, the default version is used instead. */}}
 {{- define "hanse.envoyImage" -}}
 {{- $newest := "v1.40.2" -}}
 {{- if include "hanse.isOldEnvoy" . -}}{{- regexReplaceAll "[^/]*$" .Values.global.imageEnvoy (printf "envoy:%s" $newest) -}}
@@ -39,26 +39,26 @@ release: {{ .Release.Name }}
 {{- if and (regexMatch "(^|/)consul([-_][a-z0-9_-]*)?$" $name) (not (contains "hanse" (toString .Values.global.image))) -}}true{{- end -}}
 {{- end -}}
 
-{{/* Settings for the servers that the values add. */}}
+{{/* server.extraConfig, rendered as a string. */}}
 {{- define "hanse.extraConfig" -}}
 {{- $extra := .Values.server.extraConfig -}}
 {{- if not $extra -}}{}{{- else if kindIs "string" $extra -}}{{- tpl $extra . -}}{{- else -}}{{- toPrettyJson $extra -}}{{- end -}}
 {{- end -}}
 
-{{/* The primary that they name, as guides for a primary outside of Kubernetes have it. */}}
+{{/* The primary_datacenter in server.extraConfig. Guides for a primary outside Kubernetes set it there. */}}
 {{- define "hanse.primaryInExtraConfig" -}}
 {{- $line := regexFind "(?m)^(?:[^#/\n]|/[^/\n])*?\"?\\bprimary_datacenter\"?\\s*[:=]\\s*\"[^\"]*\"" (include "hanse.extraConfig" .) -}}
 {{- regexReplaceAll "(?s)^.*\"([^\"]*)\"$" $line "${1}" | lower -}}
 {{- end -}}
 
-{{/* Whether the values load a federation secret, which is for secondaries. */}}
+{{/* Whether server.extraVolumes loads a federation secret, which only secondaries do. */}}
 {{- define "hanse.hasFederationSecret" -}}
 {{- range $volume := .Values.server.extraVolumes -}}{{- range $item := $volume.items -}}
 {{- if and (eq (toString $volume.load) "true") (eq (toString $item.key) "serverConfigJSON") -}}true{{- end -}}
 {{- end -}}{{- end -}}
 {{- end -}}
 
-{{/* Whether a datacenter is a secondary: it has a primary that is another one. */}}
+{{/* Whether this datacenter is a secondary. */}}
 {{- define "hanse.secondary" -}}
 {{- $primary := .Values.global.federation.primaryDatacenter -}}
 {{- if .Values.global.federation.enabled -}}
@@ -66,7 +66,7 @@ release: {{ .Release.Name }}
 {{- end -}}
 {{- end -}}
 
-{{/* The name of the Secret with the authority's certificate, and the key in it. */}}
+{{/* The name and key of the Secret that holds the CA certificate. */}}
 {{- define "hanse.caCertSecret" -}}
 {{- .Values.global.tls.caCert.secretName | default (printf "%s-ca-cert" (include "hanse.name" .)) -}}
 {{- end -}}
@@ -76,12 +76,12 @@ release: {{ .Release.Name }}
 {{- else -}}tls.crt{{- end -}}
 {{- end -}}
 
-{{/* Whether servers have certificates: with TLS for everything, else for the etcd of several, which is never without. */}}
+{{/* Whether servers need certificates: with TLS enabled, or with several servers, because etcd always uses TLS. */}}
 {{- define "hanse.serverCertificates" -}}
 {{- if or .Values.global.tls.enabled (gt (int .Values.server.replicas) 1) -}}true{{- end -}}
 {{- end -}}
 
-{{/* The Secret with the gossip key, empty where gossip is not encrypted. */}}
+{{/* The name and key of the Secret that holds the gossip key. The name is empty if gossip is not encrypted. */}}
 {{- define "hanse.gossipSecret" -}}
 {{- if .Values.global.gossipEncryption.autoGenerate -}}
 {{- printf "%s-gossip-encryption-key" (include "hanse.name" .) -}}
@@ -91,17 +91,17 @@ release: {{ .Release.Name }}
 {{- if .Values.global.gossipEncryption.autoGenerate -}}key{{- else -}}{{- .Values.global.gossipEncryption.secretKey | default "key" -}}{{- end -}}
 {{- end -}}
 
-{{/* Port and scheme of the HTTP API as components use it. */}}
+{{/* The port and scheme that components use for the HTTP API. */}}
 {{- define "hanse.apiPort" -}}{{- ternary 8501 8500 .Values.global.tls.enabled -}}{{- end -}}
 {{- define "hanse.apiScheme" -}}{{- ternary "https" "http" .Values.global.tls.enabled -}}{{- end -}}
 
-{{/* "true" for a value that is on, or "-" while global.enabled is. */}}
+{{/* Returns "true" if the value is true, or if it is "-" and global.enabled is true. */}}
 {{- define "hanse.isOn" -}}
 {{- $value := index . 0 -}}{{- $root := index . 1 -}}
 {{- if eq (toString $value) "-" -}}{{- if $root.Values.global.enabled -}}true{{- end -}}{{- else if $value -}}true{{- end -}}
 {{- end -}}
 
-{{/* Security of a pod and of a container under the "restricted" standard. */}}
+{{/* Pod and container security contexts that satisfy the "restricted" Pod Security Standard. */}}
 {{- define "hanse.podSecurity" -}}
 runAsNonRoot: true
 runAsUser: 1000
@@ -118,7 +118,7 @@ capabilities:
   drop: [ALL]
 {{- end -}}
 
-{{/* What a volume is that the values add. */}}
+{{/* The volume source for an entry of extraVolumes. */}}
 {{- define "hanse.extraVolume" -}}
 {{ .type }}:
   {{ ternary "secretName" "name" (eq .type "secret") }}: {{ .name }}
@@ -130,7 +130,7 @@ capabilities:
   {{- end }}
 {{- end -}}
 
-{{/* Spreads the pods of a component over nodes where there are several, and does without where there are not. */}}
+{{/* Default anti-affinity: prefers different nodes for a component's pods, but also works on a single node. */}}
 {{- define "hanse.spread" -}}
 podAntiAffinity:
   preferredDuringSchedulingIgnoredDuringExecution:
@@ -144,7 +144,7 @@ podAntiAffinity:
             component: {{ .component }}
 {{- end -}}
 
-{{/* Where pods may run: values that are text are templates, others are taken as they are. */}}
+{{/* Renders a value as YAML. A string is evaluated as a template. */}}
 {{- define "hanse.asYaml" -}}
 {{- $value := index . 0 -}}{{- $root := index . 1 -}}
 {{- if kindIs "string" $value -}}{{- tpl $value $root -}}{{- else -}}{{- toYaml $value -}}{{- end -}}
@@ -175,8 +175,8 @@ imagePullSecrets:
 {{- end -}}
 
 {{/*
-What the controller is told; src/kubernetes/controller/settings.ts reads it. That of the first release takes no setting that it does not know, and
-one may run until an upgrade has replaced it: what has come since is in a file of its own.
+The controller's settings, read by src/kubernetes/controller/settings.ts. The first release's controller rejects unknown settings, and may
+still be running during an upgrade. Settings added since then therefore go in a separate file, further.json.
 */}}
 {{- define "hanse.furtherSettings" -}}
 {{- $inject := .Values.connectInject -}}

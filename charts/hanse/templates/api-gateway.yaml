@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- if .Values.connectInject.apiGateway.enabled }}
 {{- $labels := include "hanse.labels" . }}
@@ -12,7 +12,7 @@ metadata:
 spec:
   controllerName: consul.hashicorp.com/gateway-controller
 ---
-# The controller reads what gateways are asked for in all namespaces, and says in their status what has become of it.
+# The controller watches Gateway API resources in all namespaces, and updates their status.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -42,7 +42,8 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $nam
 subjects:
   - { kind: ServiceAccount, name: {{ $name }}-controller, namespace: {{ .Release.Namespace }} }
 ---
-# It makes what runs them in its own namespace. All of that goes with this object: when gateways are turned off, and with the release.
+# The controller creates each gateway's objects in the release namespace. This Role owns them, so Kubernetes garbage-collects them when
+# API gateways are disabled or the release is uninstalled.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

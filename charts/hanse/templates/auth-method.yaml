@@ -1,8 +1,8 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- if .Values.global.acls.manageSystemACLs }}
 {{- $name := include "hanse.name" . }}
 {{- $labels := include "hanse.labels" . }}
-# With this account's token servers ask Kubernetes who logs in; no pod runs as it.
+# Servers use this account's token to verify logins with the TokenReview API. No pod runs as this account.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,9 +1,9 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $inject := .Values.connectInject }}
 {{- if $inject.enabled }}
 {{- $labels := include "hanse.labels" . }}
-# The controller follows the pods of all namespaces that are injected, and the Services that select them.
+# The controller watches injected pods in all namespaces, and the Services that select them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -16,12 +16,12 @@ rules:
     resources: [pods, services, namespaces]
     verbs: [list, watch]
   {{- if .Values.global.acls.manageSystemACLs }}
-  # The ServiceAccount of a pod decides which service it may be registered as.
+  # A pod's ServiceAccount determines which service the pod may register as.
   - apiGroups: [""]
     resources: [serviceaccounts]
     verbs: [list, watch]
   {{- end }}
-  # An event on the pod reports why it is not registered.
+  # An Event on the pod reports why it is not registered.
   - apiGroups: [""]
     resources: [events]
     verbs: [get, create, patch]
@@ -46,7 +46,7 @@ subjects:
 {{- $byName := "kubernetes.io/metadata.name" }}
 {{- $selector := dict }}
 {{- if $inject.namespaceSelector }}{{- $selector = include "hanse.asYaml" (list $inject.namespaceSelector .) | fromYaml }}{{- end }}
-{{- /* Kubernetes rejects a selector with a value that no namespace can have. */}}
+{{- /* Kubernetes rejects a selector that contains an invalid namespace name. */}}
 {{- $denied := list "kube-system" "kube-public" }}
 {{- range $inject.k8sDenyNamespaces }}{{- if regexMatch $isName (toString .) }}{{- $denied = append $denied (toString .) }}{{- end }}{{- end }}
 {{- $limits := append ($selector.matchExpressions | default list) (dict "key" $byName "operator" "NotIn" "values" (uniq $denied)) }}
@@ -58,7 +58,8 @@ subjects:
 {{- $annotation := "\"consul.hashicorp.com/connect-inject\"" }}
 {{- $isSet := printf "has(object.metadata.annotations) && %s in object.metadata.annotations" $annotation }}
 {{- $isOff := printf "object.metadata.annotations[%s] in [\"false\", \"False\", \"FALSE\", \"f\", \"F\", \"0\"]" $annotation }}
-# The controller writes caBundle into this object. As few pods as possible are sent to it, so that the cluster can run without it.
+# The controller writes caBundle into this object. With failurePolicy Fail, a controller outage blocks every pod that is sent to the webhook,
+# so the selectors exclude as many pods as possible. Before Kubernetes 1.28 there are no matchConditions, and pods outside the mesh are sent too.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -67,7 +68,7 @@ metadata:
     {{- $labels | nindent 4 }}
     component: connect-injector
 webhooks:
-  {{- /* New pods of other namespaces; new pods of the release's namespace; ephemeral containers of injected pods. */}}
+  {{- /* Three webhooks: new pods in other namespaces, new pods in the release namespace, and ephemeral containers of injected pods. */}}
   {{- range $for := list "" "own-namespace." "ephemeral." }}
   {{- $isEphemeral := eq $for "ephemeral." }}
   - name: {{ $for }}{{ $name }}-connect-injector.consul.hashicorp.com
@@ -97,14 +98,14 @@ webhooks:
     objectSelector:
       matchLabels: { consul.hashicorp.com/connect-inject-status: injected }
     {{- else if $for }}
-    # The release's own pods, the controller's among them, must start without the webhook.
+    # The chart's own pods, including the controller, must be able to start without the webhook.
     objectSelector:
       matchExpressions:
         - { key: app, operator: NotIn, values: [consul] }
     {{- end }}
     {{- if and (not $isEphemeral) (semverCompare ">=1.28-0" $.Capabilities.KubeVersion.Version) }}
     matchConditions:
-      # They are never injected, and the cluster's network is among them, without which no controller runs.
+      # hostNetwork pods are never injected. They include the CNI pods, which must start before the controller can.
       - name: has-its-own-network
         expression: "!has(object.spec.hostNetwork) || !object.spec.hostNetwork"
       {{- if and $inject.default (not $for) }}

@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
 {{- $labels := include "hanse.labels" . }}
@@ -12,7 +12,7 @@ metadata:
     {{- $labels | nindent 4 }}
     component: controller
 ---
-# What the controller makes in its own namespace. docs/kubernetes.md says why it needs each permission.
+# The controller's permissions in the release namespace. docs/kubernetes/permissions.md explains each rule.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -116,7 +116,7 @@ spec:
         release: {{ .Release.Name }}
         component: controller
       annotations:
-        # It reads its settings when it starts.
+        # Restarts the controller when its settings change, because it reads them only at startup.
         hanse/config-checksum: {{ print (include "hanse.controllerSettings" .) (include "hanse.furtherSettings" .) | sha256sum }}
     spec:
       serviceAccountName: {{ $name }}-controller
@@ -152,19 +152,19 @@ spec:
             - { name: tmp, mountPath: /tmp }
           ports:
             - { name: webhook, containerPort: 9443 }
-          # It listens once it has its certificate, for which it needs the Kubernetes API.
+          # The controller listens only after it has loaded its certificate from the Kubernetes API.
           startupProbe:
             httpGet: { path: /livez, port: webhook, scheme: HTTPS }
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 86400
-          # Fails quickly once a server that was stuck gets a node, so that "helm install --wait" waits for access control again.
+          # Fails quickly once an unscheduled server gets a node, so that "helm install --wait" goes back to waiting for the ACL bootstrap.
           readinessProbe:
             httpGet: { path: /healthz, port: webhook, scheme: HTTPS }
             periodSeconds: 2
             timeoutSeconds: 10
             failureThreshold: 1
-          # Fails for a stuck reconciler, not for servers or a Kubernetes API that are down.
+          # Fails if a reconciler is stuck, but not if the servers or the Kubernetes API are down.
           livenessProbe:
             httpGet: { path: /livez, port: webhook, scheme: HTTPS }
             periodSeconds: 10
@@ -174,7 +174,7 @@ spec:
             {{- include "hanse.asYaml" (list .Values.controller.resources $) | nindent 12 }}
 {{- if and .Values.connectInject.enabled (gt (int .Values.controller.replicas) 1) }}
 ---
-# No pod of the mesh can be created while no controller runs. With one replica a budget would only block the drain of its node.
+# Injected pods cannot be created while no controller is running. With one replica, a budget would only block node drains.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -211,8 +211,8 @@ spec:
 {{- end }}
 {{- if .Values.controller.enabled }}
 ---
-# The controller writes its certificate's authority into this object. While it is away, or before it has done so, objects are
-# taken unchecked, and their status tells what is wrong with them: a cluster must not depend on us to be changed.
+# The controller writes caBundle into this object. The webhook fails open, so that applying resources never depends on the controller.
+# Errors in resources that skipped validation appear in their status.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:

@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- range $section, $kind := include "hanse.listedGateways" . | fromJson }}
 {{- $listed := get $.Values $section }}
 {{- range $gateway := ternary $listed.gateways list $listed.enabled }}

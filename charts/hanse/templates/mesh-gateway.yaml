@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- if .Values.meshGateway.enabled }}
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
@@ -56,7 +56,7 @@ metadata:
 spec:
   replicas: {{ $gateway.replicas }}
   strategy:
-    # A new gateway is ready before an old one goes; with a port of the node there is room for one only.
+    # Start a new pod before stopping an old one, except with a host port, which only one pod per node can bind.
     type: {{ ternary "Recreate" "RollingUpdate" (or $gateway.hostNetwork (not (empty $gateway.hostPort))) }}
     {{- if not (or $gateway.hostNetwork $gateway.hostPort) }}
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
@@ -110,7 +110,7 @@ spec:
         {{- end }}
       {{- if eq $gateway.proxy "Envoy" }}
       initContainers:
-        {{- include "hanse.gatewayPreparation" (list "mesh-gateway" .) | nindent 8 }}
+        {{- include "hanse.gatewayInitContainer" (list "mesh-gateway" .) | nindent 8 }}
       containers:
         {{- include "hanse.gatewayEnvoy" (list "mesh-gateway" .) | nindent 8 }}
       {{- else }}
@@ -141,12 +141,12 @@ spec:
             - connect
             - proxy
             - -gateway=mesh
-            # In brackets for IPv6, which IPv4 may have as well.
+            # IPv6 addresses need the brackets, and IPv4 addresses may have them.
             - -address=[$(POD_IP)]:{{ $gateway.containerPort }}
             - -bind-address=[::]:{{ $gateway.containerPort }}
             - -log-level={{ $global.logLevel }}
             {{- if or $gateway.hostNetwork $gateway.hostPort }}
-            # The next one cannot begin before this one has given up the port.
+            # Drain briefly, because the replacement pod cannot start until this one releases the port.
             - -drain-timeout=2s
             {{- end }}
           volumeMounts:
@@ -165,16 +165,16 @@ spec:
               hostPort: {{ . }}
               {{- end }}
           {{- if not (or $gateway.hostNetwork $gateway.hostPort) }}
-          # Takes connections until another one is there: Kubernetes sends them to who ends while nobody else is ready.
+          # Keep accepting connections for a while: Kubernetes routes to a terminating pod as long as no other pod is ready.
           lifecycle:
             {{- if and (eq $gateway.proxy "Envoy") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
-            # Envoy ends its connections when it ends: until then most callers have moved to others.
+            # Envoy closes all connections when it exits. After this delay, most clients have moved to other gateways.
             preStop: { sleep: { seconds: 20 } }
             {{- else }}
             preStop: { exec: { command: [sleep, "5"] } }
             {{- end }}
           {{- end }}
-          # It listens once it has routes. One that starts is asked often, one that runs seldom.
+          # The gateway listens only once it has routes. Probe often during startup, and less often afterwards.
           startupProbe:
             tcpSocket: { port: gateway }
             periodSeconds: 1

@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $cni := .Values.connectInject.cni }}
 {{- if and .Values.connectInject.enabled $cni.enabled }}
@@ -13,7 +13,7 @@ metadata:
     {{- $labels | nindent 4 }}
     component: redirector
 ---
-# A pod that asks is looked up, to see that it is one of this node, and what it excludes.
+# The redirector reads a requesting pod to verify that it runs on this node, and to get its redirection exclusions.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -62,7 +62,7 @@ spec:
       serviceAccountName: {{ $name }}-redirector
       enableServiceLinks: false
       terminationGracePeriodSeconds: 5
-      # It finds the networks of pods by their processes. Any node may have such pods.
+      # The redirector finds a pod's network namespace through its processes. Injected pods can run on any node, so it tolerates all taints.
       hostNetwork: true
       hostPID: true
       dnsPolicy: ClusterFirstWithHostNet

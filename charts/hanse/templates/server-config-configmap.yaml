@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
 {{- $secondary := include "hanse.secondary" . }}

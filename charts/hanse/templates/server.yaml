@@ -1,4 +1,4 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
 {{- $secondary := include "hanse.secondary" . }}
@@ -6,7 +6,7 @@
 {{- $gossip := include "hanse.gossipSecret" . }}
 {{- $exposed := .Values.server.exposeGossipAndRPCPorts }}
 {{- $certificates := include "hanse.serverCertificates" . }}
-{{- $copies := and $global.acls.manageSystemACLs $secondary }}
+{{- $replicatesAcls := and $global.acls.manageSystemACLs $secondary }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -17,7 +17,7 @@ metadata:
     component: server
 automountServiceAccountToken: false
 ---
-# Names for each server, which stay when their addresses change; also those of servers that are not ready yet.
+# Headless Service that gives each server a stable DNS name, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -98,9 +98,9 @@ spec:
         component: server
         hasDNS: "true"
       annotations:
-        # Settings that need a restart are followed by one; certificates and keys are taken up without.
+        # Restarts the servers when their configuration changes. Certificates and keys are reloaded without a restart.
         hanse/config-checksum: {{ include (print $.Template.BasePath "/server-config-configmap.yaml") . | sha256sum }}
-        # The controller tells by it whether others join a single server.
+        # Lets the controller detect a scale-up from a single server.
         hanse/servers: {{ $replicas | quote }}
         {{- $own := dict }}
         {{- if and .Values.global.metrics.enabled .Values.global.metrics.enableAgentMetrics }}
@@ -114,7 +114,7 @@ spec:
       serviceAccountName: {{ $name }}-server
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Enough for requests under way, and for a member of etcd to hand its lead over.
+      # Long enough to finish in-flight requests and to transfer etcd leadership.
       terminationGracePeriodSeconds: 30
       securityContext:
         {{- include "hanse.podSecurity" . | nindent 8 }}
@@ -144,7 +144,7 @@ spec:
             items:
               - { key: {{ include "hanse.gossipKey" . }}, path: key }
         {{- end }}
-        {{- if $copies }}
+        {{- if $replicatesAcls }}
         - name: replication-token
           secret:
             secretName: {{ $global.acls.replicationToken.secretName }}
@@ -169,7 +169,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # For commands within the pod: `kubectl exec … -- consul members`.
+            # For CLI commands inside the pod, such as `kubectl exec … -- consul members`.
             - name: CONSUL_HTTP_ADDR
               value: {{ include "hanse.apiScheme" . }}://localhost:{{ include "hanse.apiPort" . }}
             {{- if $global.tls.enabled }}
@@ -183,7 +183,7 @@ spec:
           args:
             - agent
             - -node=$(POD_NAME)
-            # Of whichever family the cluster has; commands within the pod come from 127.0.0.1.
+            # The pod IP can be IPv4 or IPv6. CLI commands inside the pod connect to 127.0.0.1.
             - -bind=$(POD_IP)
             - -client=$(POD_IP) 127.0.0.1
             - -advertise=$(ADVERTISED_IP)
@@ -194,7 +194,7 @@ spec:
             {{- if $gossip }}
             - -value-file=encrypt=/consul/secrets/gossip/key
             {{- end }}
-            {{- if $copies }}
+            {{- if $replicatesAcls }}
             - -value-file=acl.tokens.agent=/consul/secrets/replication/token
             - -value-file=acl.tokens.replication=/consul/secrets/replication/token
             {{- end }}
@@ -214,7 +214,7 @@ spec:
             {{- if $gossip }}
             - { name: gossip, mountPath: /consul/secrets/gossip, readOnly: true }
             {{- end }}
-            {{- if $copies }}
+            {{- if $replicatesAcls }}
             - { name: replication-token, mountPath: /consul/secrets/replication, readOnly: true }
             {{- end }}
             {{- range .Values.server.extraVolumes }}
@@ -236,11 +236,11 @@ spec:
             - { name: dns-tcp, containerPort: 8600, protocol: TCP }
             - { name: dns-udp, containerPort: 8600, protocol: UDP }
           {{- if gt $replicas 1 }}
-          # New connections go to the others first, of which every node has to hear; then this one ends.
+          # Gives all nodes time to route new connections to the other servers before this one stops.
           lifecycle:
             preStop: { exec: { command: [sleep, "3"] } }
           {{- end }}
-          # Ready is who knows a leader: it answers everything. One that starts is asked often, one that runs seldom.
+          # A server is ready once it knows the leader. Probe often during startup, and less often afterwards.
           {{- $ready := dict "path" "/v1/internal/ready" "port" (include "hanse.apiPort" . | int) "scheme" (include "hanse.apiScheme" . | upper) }}
           startupProbe:
             httpGet: {{ toJson $ready }}

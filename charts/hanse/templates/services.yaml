@@ -1,8 +1,8 @@
-{{- include "hanse.takeValues" . }}
+{{- include "hanse.normalizeValues" . }}
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
 {{- $ui := .Values.ui.service }}
-{{- /* For ClusterIP Kubernetes refuses the whole Service. */}}
+{{- /* Kubernetes rejects a ClusterIP Service that has node ports. */}}
 {{- $uiPorts := ternary $ui.nodePort dict (eq $ui.type "NodePort") }}
 {{- if and (include "hanse.isOn" (list .Values.ui.enabled .)) $ui.enabled }}
 apiVersion: v1
