@@ -13,8 +13,9 @@ global:
   datacenter: dc1
   # DNS domain for service discovery.
   domain: consul
-  # Hanse image, used by servers, the controller, init containers and built-in gateways.
-  image: hanse:0.1.0
+  # Hanse image, used by servers, the controller, init containers and built-in gateways. Defaults to "hanse:<appVersion>". The exact value
+  # "hanse:0.1.0" also selects the default, because "helm upgrade --reuse-values" carries it over from earlier charts.
+  image: ""
   # Envoy image, used by sidecars and gateways.
   imageEnvoy: envoyproxy/envoy:v1.40.2
   # Image pull policy: Always, IfNotPresent or Never.

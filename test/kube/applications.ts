@@ -3,7 +3,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { APPLICATION, type Clusters } from './clusters.ts'
+import { APPLICATION, type Clusters, IMAGE } from './clusters.ts'
 
 const LOAD = readFileSync(fileURLToPath(new URL('./mesh-load.ts', import.meta.url)), 'utf8')
 
@@ -36,7 +36,7 @@ export function deploy(
   const metadata = { name, labels: { [APPLICATION]: name } }
   const labels = { app: name, ...(version && { version }) }
   const container = {
-    ...{ name: 'main', image: 'hanse:0.1.0', command: ['node', '-e', program ?? server(`${name} in ${context}`)] },
+    ...{ name: 'main', image: IMAGE, command: ['node', '-e', program ?? server(`${name} in ${context}`)] },
     ports: [{ containerPort: 8080 }],
     ...(hasProbe ? { readinessProbe: { httpGet: { path: '/', port: 8080 }, periodSeconds: 1 } } : {}),
   }

@@ -3,14 +3,13 @@
  * command or file that no test used.
  */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { after, before, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { parse } from 'yaml'
 import { seconds } from '../support/eventually.ts'
 import { LONG } from '../support/long.ts'
 import { deploy } from './applications.ts'
-import { Clusters } from './clusters.ts'
+import { Clusters, IMAGE } from './clusters.ts'
 import { installGatewayApi, removeGatewayApi } from './gateway-api.ts'
 import { commandOf, type Guide, readGuide } from './guide.ts'
 import { Installation } from './installation.ts'
@@ -70,9 +69,9 @@ async function timed(t: TestContext, what: string, run: () => unknown): Promise<
 }
 
 test('the image has the tag that the chart installs', () => {
-  // The suite has built it so before the first test.
-  const { global }: { global: { image: string } } = parse(readFileSync(pathOf('charts/hanse/values.yaml'), 'utf8'))
-  assert.equal(command('docker build'), `docker build -t ${global.image} .`)
+  // The suite has already built the image with this tag.
+  assert.ok(clusters.sh('helm template consul ./charts/hanse').includes(`image: "${IMAGE}"`))
+  assert.equal(command('docker build'), `docker build -t ${IMAGE} .`)
 })
 
 test('two clusters are federated by one command, which resumes after an interruption', async (t) => {

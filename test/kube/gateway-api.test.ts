@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { configure, deploy } from './applications.ts'
-import { Clusters } from './clusters.ts'
+import { Clusters, IMAGE } from './clusters.ts'
 import { installGatewayApi, removeGatewayApi } from './gateway-api.ts'
 import { Installation, primaryValues } from './installation.ts'
 
@@ -87,7 +87,7 @@ test('neither a route nor a pod of another namespace gets the service of a team'
   const marks = { 'consul.hashicorp.com/connect-inject-status': 'injected' }
   const metadata = { name: 'web', namespace: dc1.namespace }
   const annotations = { ...marks, 'consul.hashicorp.com/connect-service': 'web' }
-  const containers = [{ name: 'main', image: 'hanse:0.1.0', command: ['sleep', 'infinity'] }]
+  const containers = [{ name: 'main', image: IMAGE, command: ['sleep', 'infinity'] }]
   apply(
     { ...httpRoute('web', { backendRefs: [{ name: 'web', port: 80 }] }), metadata },
     {

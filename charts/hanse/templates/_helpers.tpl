@@ -20,9 +20,12 @@ release: {{ .Release.Name }}
 {{- define "consul.fullname" -}}{{- include "hanse.name" . -}}{{- end -}}
 {{- define "consul.chart" -}}consul-helm{{- end -}}
 
-{{/* The Hanse image. If values written for Consul's chart name a Consul image, the default is used instead. */}}
+{{/*
+The Hanse image. The default replaces a Consul image from values written for Consul's chart, and also the default of earlier charts, which
+"helm upgrade --reuse-values" carries over.
+*/}}
 {{- define "hanse.image" -}}
-{{- if or (not .Values.global.image) (include "hanse.isConsulImage" .) -}}hanse:{{ .Chart.AppVersion }}{{- else -}}{{- .Values.global.image -}}{{- end -}}
+{{- if or (not .Values.global.image) (eq (toString .Values.global.image) "hanse:0.1.0") (include "hanse.isConsulImage" .) -}}hanse:{{ .Chart.AppVersion }}{{- else -}}{{- .Values.global.image -}}{{- end -}}
 {{- end -}}
 {{/* The Envoy image. If values written for Consul's chart name an unsupported version, the default version is used instead. */}}
 {{- define "hanse.envoyImage" -}}
