@@ -1,5 +1,5 @@
 /**
- * All that pages are made of, on one page: for those who change the interface, and for its tests.
+ * A gallery of all UI components on one page, for UI development and tests.
  */
 import { useState } from 'preact/hooks'
 import { CALLS, CHAIN, COORDINATES, FAILURES, LONG, reachOf } from './examples.ts'
@@ -20,7 +20,7 @@ import { Drawing } from './services/topology.tsx'
 const COLOURS = ['ground', 'paper', 'line', 'edge', 'soft', 'ink', 'accent', 'good', 'warn', 'bad']
 const HEALTHS = Object.keys(HEALTH_WORDS) as readonly Health[]
 
-/** Shows every component in each of its states. It asks the server nothing. */
+/** Shows every component in each of its states, without any API requests. */
 export function ComponentsPage({ datacenter }: { readonly datacenter: string }) {
   return (
     <Page title="Components" datacenter={datacenter}>
@@ -51,7 +51,7 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
         />
       </section>
       <section>
-        <h2>Drawings</h2>
+        <h2>Diagrams</h2>
         <Drawing datacenter="dc1" service="web" health="passing" {...CALLS} />
         <ChainDrawing datacenter="dc1" chain={CHAIN} reachOf={reachOf} />
         <Times datacenter="dc1" node="a" all={COORDINATES} />
@@ -65,7 +65,7 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
 function Words() {
   return (
     <section>
-      <h2>Colours and words</h2>
+      <h2>Colours and text</h2>
       <ul class="swatches">
         {COLOURS.map((name) => (
           <li key={name}>
@@ -75,9 +75,8 @@ function Words() {
         ))}
       </ul>
       <p>
-        Text, <span class="soft">what is less important</span>, <span class="wrong">what is wrong</span>,{' '}
-        <span class="doubtful">what is doubtful</span>, <a href="#page">where to go from here</a>,{' '}
-        <code>hanse members</code>
+        Text, <span class="soft">secondary text</span>, <span class="wrong">error text</span>,{' '}
+        <span class="doubtful">warning text</span>, <a href="#page">a link</a>, <code>hanse members</code>
       </p>
       <p class="summary">
         {HEALTHS.map((health) => (
@@ -111,7 +110,7 @@ function Controls() {
   }
   return (
     <section>
-      <h2>Buttons, fields and windows</h2>
+      <h2>Buttons, fields and dialogs</h2>
       <p class="tags">
         <button type="button">Plain</button>
         <button type="button" class="main">
@@ -130,7 +129,7 @@ function Controls() {
       <form class="card" onSubmit={(event) => event.preventDefault()}>
         <label>
           A field
-          <input placeholder="What may stand here" />
+          <input placeholder="Placeholder" />
         </label>
         <label class="switch">
           <input type="checkbox" defaultChecked /> A switch
@@ -147,7 +146,7 @@ function Controls() {
       </form>
       {isOpen && (
         <Dialog title="Delete this?" does="Delete" isDangerous onDone={refuse} onClose={() => setOpen(false)}>
-          <p>It says what is lost.</p>
+          <p>This text explains what will be lost.</p>
         </Dialog>
       )}
     </section>
@@ -159,11 +158,11 @@ function Texts() {
   const [values, setValues] = useState<readonly string[]>(['dc1', LONG])
   return (
     <section>
-      <h2>Texts and choices</h2>
-      <CodeField label="A text in JSON" text={text} language="json" onInput={setText} />
+      <h2>Editors and pickers</h2>
+      <CodeField label="A JSON document" text={text} language="json" onInput={setText} />
       <Code text={'service_prefix "" {\n  policy = "read" # of all\n}'} language="hcl" />
       <Chosen
-        label="Several of many"
+        label="Multiple selection"
         adds="Add a datacenter"
         values={values}
         options={new Map(['dc1', 'dc2', LONG].map((name) => [name, name]))}
@@ -178,23 +177,23 @@ function Texts() {
 function Answers() {
   return (
     <section>
-      <h2>In the place of an answer</h2>
+      <h2>Loading, empty and error states</h2>
       <Answer live={{}} needs="node:read">
         {() => null}
       </Answer>
       <Notice title="Nothing here yet">
-        <p>What to do so that there is something.</p>
+        <p>This text explains how to get started.</p>
       </Notice>
       {FAILURES.map(([status, message]) => (
         <Answer key={status} live={{ error: new RequestError(status, message) }} needs="node:read">
           {() => null}
         </Answer>
       ))}
-      <Answer live={{ value: 'web', error: new RequestError(0, 'The server does not answer') }} needs="node:read">
+      <Answer live={{ value: 'web', error: new RequestError(0, 'The server is not responding') }} needs="node:read">
         {(value) => <p>{value}</p>}
       </Answer>
       <p class="banner critical" role="alert">
-        Something is wrong that concerns every page.
+        An error that affects every page.
       </p>
     </section>
   )

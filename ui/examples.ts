@@ -1,5 +1,5 @@
 /**
- * What the page of all components is filled with.
+ * Sample data for the component gallery.
  */
 
 import type { Decision, Pair } from './intentions/decisions.ts'
@@ -8,10 +8,10 @@ import type { Health } from './parts/health.tsx'
 import type { ChainTarget, DiscoveryChain } from './server/answers.ts'
 import type { Reach } from './services/reach.ts'
 
-/** A name that has no end. */
+/** An extremely long name, to test overflow. */
 export const LONG = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
 
-/** Statuses of answers that failed, with what the server said; 0 where it said nothing. */
+/** HTTP status codes and messages of sample failures. */
 export const FAILURES = [
   [403, "Permission denied: token lacks permission 'node:read'"],
   [404, 'No such node'],
@@ -20,7 +20,7 @@ export const FAILURES = [
 
 const neighbour = (name: string, datacenter: string, health: Health, pair: Pair) => ({ name, datacenter, health, pair })
 
-/** A service among those that call it and those that it calls. */
+/** A service's callers and upstreams. */
 export const CALLS = {
   callers: [neighbour('mobile', 'dc2', 'passing', { source: 'mobile', sourceDatacenter: 'dc2', destination: 'web' })],
   upstreams: [
@@ -33,7 +33,7 @@ export const CALLS = {
   }),
 }
 
-/** A router with a splitter behind it, and a resolver that both lead to. */
+/** A discovery chain: a router followed by a splitter, both of which route to the same resolver. */
 export const CHAIN: DiscoveryChain = {
   StartNode: 'router',
   Nodes: {
@@ -64,12 +64,12 @@ export const CHAIN: DiscoveryChain = {
   },
 }
 
-/** Nodes at growing distances from the first. */
+/** Nodes at increasing distances from the first. */
 export const COORDINATES: readonly NodeCoordinate[] = [...'abcdefgh'].map((Node, index) => ({
   Node,
   Coord: { Vec: [0.001 * index ** 2], Adjustment: 0, Height: 0.0001 },
 }))
 
-/** Of the ends of the chain, the service in its own datacenter has no healthy instance. */
+/** Instance health of the chain's targets: the service has no healthy instance in its own datacenter. */
 export const reachOf = ({ Service, Datacenter }: ChainTarget): Reach =>
   Service === 'web' && Datacenter === 'dc1' ? { healthy: 0, all: 3 } : { healthy: 2, all: 2 }

@@ -1,5 +1,5 @@
 /**
- * The editor of a token, policy or role. What it has no field for stays as it was.
+ * Editor for a token, policy or role. Fields without a form control are preserved.
  */
 import { useState } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
@@ -20,7 +20,7 @@ const SECRET = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 interface EditorProps {
   readonly datacenter: string
   readonly kind: AccessName
-  /** The record; of a new one, what it begins as. */
+  /** The record to edit, or the initial values of a new one. */
   readonly record: AccessRecord
   readonly isNew: boolean
 }
@@ -88,11 +88,11 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
                     type="button"
                     onClick={() => goTo(`${pathTo(datacenter, 'acls', kind, 'create')}?like=${id}`)}
                   >
-                    Copy to a new one
+                    Duplicate
                   </button>
                   {record.SecretID !== undefined && SECRET.test(record.SecretID) && (
                     <button type="button" onClick={() => useToken(record.SecretID ?? '')}>
-                      Log in with it
+                      Log in with this token
                     </button>
                   )}
                 </>
@@ -111,20 +111,20 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
           onDone={remove}
           onClose={() => setDeleting(false)}
         >
-          <p>Whoever uses it loses what it allows, in all datacenters, at once.</p>
+          <p>Its permissions are revoked immediately, in all datacenters.</p>
         </Dialog>
       )}
     </>
   )
 }
 
-/** What a record says: its indexes are others in each datacenter. */
+/** Strips the indexes and hash, which differ between datacenters. */
 function contentOf(record: AccessRecord): AccessRecord {
   const { CreateIndex: _made, ModifyIndex: _changed, Hash: _hash, ...content } = record
   return content
 }
 
-/** A new record like another one: what makes that one itself is left out. */
+/** Copies a record for duplication, without its identifying fields. */
 function likenessOf(record: AccessRecord): AccessRecord {
   const { Description, Rules, Datacenters, Policies, Roles, Local } = record
   const { ServiceIdentities, NodeIdentities, TemplatedPolicies } = record

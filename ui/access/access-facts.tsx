@@ -1,5 +1,5 @@
 /**
- * What is known of a token, policy or role besides its fields, and who uses it.
+ * Read-only details of a token, policy or role, and the tokens and roles that use it.
  */
 import { useState } from 'preact/hooks'
 import { pathTo } from '../parts/address.ts'
@@ -8,10 +8,10 @@ import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessName, type AccessRecord, idOf, labelOf } from './access.ts'
 
-/** So many users are named; the list of all can be searched. */
+/** Maximum number of users listed; the full list page is searchable. */
 const MAX_NAMED = 12
 
-/** Shows what cannot be changed. */
+/** Shows the record's read-only fields. */
 export function AccessFacts({ record }: { readonly record: AccessRecord }) {
   const { SecretID, CreateTime, ExpirationTime, Local, AuthMethod = '' } = record
   return (
@@ -19,16 +19,16 @@ export function AccessFacts({ record }: { readonly record: AccessRecord }) {
       rows={[
         [record.AccessorID === undefined ? 'ID' : 'AccessorID', <Copyable key="id" text={idOf(record)} />],
         ['SecretID', SecretID === undefined ? '' : <Secret key="secret" text={SecretID} />],
-        ['Good in', SecretID === undefined ? '' : Local ? 'this datacenter' : 'all datacenters'],
-        ['Made by a login with', AuthMethod],
-        ['Made', CreateTime === undefined ? '' : <When key="made" at={CreateTime} />],
-        ['Ends', ExpirationTime === undefined ? '' : <When key="ends" at={ExpirationTime} />],
+        ['Valid in', SecretID === undefined ? '' : Local ? 'this datacenter' : 'all datacenters'],
+        ['Auth method', AuthMethod],
+        ['Created', CreateTime === undefined ? '' : <When key="made" at={CreateTime} />],
+        ['Expires', ExpirationTime === undefined ? '' : <When key="ends" at={ExpirationTime} />],
       ]}
     />
   )
 }
 
-/** A secret that is shown only when it is asked for. */
+/** A secret that is hidden until the user reveals it. */
 function Secret({ text }: { readonly text: string }) {
   const [isShown, setShown] = useState(false)
   if (isShown) return <Copyable text={text} />
@@ -45,13 +45,13 @@ interface UsedByProps {
   readonly id: string
 }
 
-/** The tokens and roles that a policy or role is linked to. */
+/** Lists the tokens and roles that link to a policy or role. */
 export function UsedBy({ datacenter, kind, id }: UsedByProps) {
   const { one } = ACCESS_KINDS[kind]
   const users: readonly AccessName[] = kind === 'policies' ? ['tokens', 'roles'] : ['tokens']
   return (
     <section aria-labelledby="used-heading">
-      <h2 id="used-heading">Who has this {one}</h2>
+      <h2 id="used-heading">Users of this {one}</h2>
       <div class="card">
         {users.map((user) => (
           <Users key={user} datacenter={datacenter} kind={user} filter={{ [one]: id }} />

@@ -1,5 +1,5 @@
 /**
- * The fields of a token, policy or role.
+ * Form fields for a token, policy or role.
  */
 
 import { useDatacenters } from '../federation/federation.ts'
@@ -11,7 +11,7 @@ import { apiPath } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, isBuiltin, type Link } from './access.ts'
 import { IdentitiesField } from './identities-field.tsx'
 
-const LIFETIMES = { '': 'for ever', '1h': 'an hour', '24h': 'a day', '168h': 'a week', '720h': '30 days' }
+const LIFETIMES = { '': 'never', '1h': '1 hour', '24h': '1 day', '168h': '1 week', '720h': '30 days' }
 
 interface FieldsProps {
   readonly datacenter: string
@@ -19,7 +19,7 @@ interface FieldsProps {
   readonly record: AccessRecord
   readonly isNew: boolean
   readonly isReadOnly: boolean
-  /** What is wrong with the rules. */
+  /** The syntax error in the rules, if any. */
   readonly problem: Problem | undefined
   readonly onChange: (fields: AccessRecord) => void
 }
@@ -63,8 +63,8 @@ export function AccessFields({ datacenter, kind, record, isNew, isReadOnly, prob
       )}
       {fields.includes('Datacenters') && !isFixed && (
         <Chosen
-          label="In force in"
-          adds="Only in"
+          label="Valid in"
+          adds="Restrict to"
           none="all datacenters"
           values={record.Datacenters ?? []}
           options={new Map(datacenters.map((name) => [name, name]))}
@@ -93,12 +93,12 @@ export function AccessFields({ datacenter, kind, record, isNew, isReadOnly, prob
   )
 }
 
-/** What is settled when a token is made. */
+/** The token settings that can only be set at creation. */
 function Lifetime({ datacenter, record, onChange }: Pick<FieldsProps, 'datacenter' | 'record' | 'onChange'>) {
   return (
     <div class="side-by-side">
       <label>
-        Good for
+        Expires after
         <select
           value={record.ExpirationTTL ?? ''}
           onChange={({ currentTarget }) => onChange({ ExpirationTTL: currentTarget.value })}
@@ -111,7 +111,7 @@ function Lifetime({ datacenter, record, onChange }: Pick<FieldsProps, 'datacente
         </select>
       </label>
       <label>
-        Good in
+        Valid in
         <select
           value={record.Local ? 'here' : 'all'}
           onChange={({ currentTarget }) => onChange({ Local: currentTarget.value === 'here' })}
@@ -131,7 +131,7 @@ interface LinksProps {
   readonly onChange: (links: readonly Link[]) => void
 }
 
-/** Policies or roles to choose from. */
+/** A picker for policies or roles. */
 function Links({ datacenter, kind, chosen, onChange }: LinksProps) {
   const { value = [] } = useLive<readonly Link[]>(apiPath(datacenter, ACCESS_KINDS[kind].list))
   const names = new Map([...chosen, ...value].map(({ ID, Name }) => [ID, Name]))

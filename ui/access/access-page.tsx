@@ -1,5 +1,5 @@
 /**
- * Tokens, policies and roles: who may do what.
+ * List and detail pages for ACL tokens, policies and roles.
  */
 
 import { goTo, pathTo } from '../parts/address.ts'
@@ -20,12 +20,12 @@ interface AccessProps {
 
 const NAMES = Object.keys(ACCESS_KINDS) as readonly AccessName[]
 
-/** The kind that an address names; tokens where it names none. */
+/** The kind named in the URL; defaults to tokens. */
 export function accessKind(name: string): AccessName {
   return NAMES.find((each) => each === name) ?? 'tokens'
 }
 
-/** The list of all records of a kind. */
+/** Lists all records of one kind. */
 export function AccessPage({ datacenter, kind }: AccessProps) {
   const { title, list, one } = ACCESS_KINDS[kind]
   const live = useLive<readonly AccessRecord[]>(apiPath(datacenter, list))
@@ -39,7 +39,7 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
   return (
     <Page title={title} datacenter={datacenter} actions={create}>
       <AccessTabs datacenter={datacenter} current={kind} />
-      <Search label={`Search in ${title.toLowerCase()}`} choices={[]} />
+      <Search label={`Search ${title.toLowerCase()}`} choices={[]} />
       <Answer
         live={live}
         needs="acl:read"
@@ -80,7 +80,7 @@ function isFound(text: string): boolean {
 
 interface RowProps {
   readonly record: AccessRecord
-  /** Whether it is the token that the user is logged in with. */
+  /** Whether this is the token that the user is logged in with. */
   readonly isOwn: boolean
   readonly href: string
 }
@@ -95,14 +95,14 @@ function Row({ record, isOwn, href }: RowProps) {
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
       {record.ExpirationTime !== undefined && (
         <span class="count">
-          ends <When at={record.ExpirationTime} />
+          expires <When at={record.ExpirationTime} />
         </span>
       )}
     </a>
   )
 }
 
-/** One record, or a new one where the ID is "create"; `like` is the ID of the one that it begins as. */
+/** Shows one record, or a new one if the ID is "create". `like` is the ID of the record to duplicate. */
 export function AccessRecordPage({ datacenter, kind, id, like }: AccessProps & { id: string; like: string }) {
   const { title, one, record } = ACCESS_KINDS[kind]
   const isNew = id === 'create'

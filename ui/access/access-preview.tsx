@@ -1,10 +1,10 @@
 /**
- * What a policy, role or token would allow, in words, and a question about it.
+ * Preview of the permissions that a policy, role or token would grant, with a form to test one request.
  */
 import { Mark } from '../parts/health.tsx'
 import type { Preview, Question, Rule } from './preview.ts'
 
-/** By the names that rules use: what people call one thing, and all of them. Things without names have one word. */
+/** Singular and plural labels by ACL resource. Resources without named instances have a single label. */
 const THINGS: Readonly<Record<string, readonly [string, string?]>> = {
   service: ['service', 'services'],
   node: ['node', 'nodes'],
@@ -16,7 +16,7 @@ const THINGS: Readonly<Record<string, readonly [string, string?]>> = {
   identity: ['identity', 'identities'],
   acl: ['tokens, policies and roles'],
   keyring: ['gossip keys'],
-  operator: ['the operation of the datacenter'],
+  operator: ['operator APIs'],
   mesh: ['the mesh'],
   peering: ['peers'],
 }
@@ -32,17 +32,17 @@ export function AccessPreview(props: {
   const change = (changed: Partial<Question>) => onAsk({ ...question, ...changed })
   return (
     <section aria-labelledby="preview-heading">
-      <h2 id="preview-heading">What it allows</h2>
+      <h2 id="preview-heading">Effective permissions</h2>
       <div class="card">
         {preview?.problem === undefined ? (
           <Allowed rules={preview?.rules ?? []} byDefault={preview?.byDefault ?? ''} />
         ) : (
-          <p class="soft">This is said as soon as there is nothing wrong above.</p>
+          <p class="soft">Fix the errors above to see the permissions.</p>
         )}
         <div class="question">
-          <span>May it</span>
+          <span>Can it</span>
           <select
-            aria-label="What it does"
+            aria-label="Access level"
             value={question.Access}
             onChange={({ currentTarget }) => change({ Access: currentTarget.value })}
           >
@@ -51,7 +51,7 @@ export function AccessPreview(props: {
             {question.Resource === 'key' && <option>list</option>}
           </select>
           <select
-            aria-label="To what"
+            aria-label="Resource type"
             value={question.Resource}
             onChange={({ currentTarget }) => {
               const Access = question.Access === 'list' ? 'read' : question.Access
@@ -66,7 +66,7 @@ export function AccessPreview(props: {
           </select>
           {takesName && (
             <input
-              aria-label="Of which name"
+              aria-label="Resource name"
               placeholder="name"
               autocomplete="off"
               value={question.Segment}
@@ -85,7 +85,7 @@ export function AccessPreview(props: {
 }
 
 function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readonly byDefault: string }) {
-  // Rules that say the same about several names, or about everything of several kinds, are one line.
+  // Group rules into one line if they differ only in the name, or if they each cover a whole resource type.
   const lines = new Map<string, Rule[]>()
   for (const rule of rules) {
     const what = isWhole(rule) ? `~${hasNames(rule)}` : `${rule.Resource} ${rule.IsPrefix}`
@@ -106,7 +106,7 @@ function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readon
       <li>
         <span class={`badge ${byDefault === 'allow' ? 'allow' : ''}`}>{byDefault || '…'}</span>
         <span class="soft">
-          {rules.length === 0 ? 'everything, by the default policy' : 'all else, by the default policy'}
+          {rules.length === 0 ? 'everything, by the default policy' : 'everything else, by the default policy'}
         </span>
       </li>
     </ul>
@@ -116,7 +116,7 @@ function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readon
 const isWhole = ({ IsPrefix, Segment }: Rule) => IsPrefix && Segment === ''
 const hasNames = ({ Resource }: { readonly Resource: string }) => THINGS[Resource]?.[1] !== undefined
 
-/** Reading intentions follows from any right on their service; what differs from that is said. */
+/** Any access to a service implies reading its intentions, so only other intention levels are shown. */
 function intentionsOf({ Access, Intentions }: Rule): string {
   return Intentions === '' || Intentions === (Access === 'deny' ? 'deny' : 'read') ? '' : `, intentions: ${Intentions}`
 }
@@ -130,7 +130,7 @@ function Names({ rules }: { readonly rules: readonly Rule[] }) {
   const [many] = things
   return (
     <>
-      {first.IsPrefix ? `${many} that begin with ` : `${rules.length === 1 ? THINGS[first.Resource]?.[0] : many} `}
+      {first.IsPrefix ? `${many} with the prefix ` : `${rules.length === 1 ? THINGS[first.Resource]?.[0] : many} `}
       {rules.map(({ Segment }, index) => (
         <span key={Segment}>
           {index > 0 && ', '}

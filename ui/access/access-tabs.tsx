@@ -1,11 +1,11 @@
 /**
- * The parts of access control, as tabs above each of their lists.
+ * The tabs shown above each of the ACL list pages.
  */
 
 import { pathTo } from '../parts/address.ts'
 import { ACCESS_KINDS } from './access.ts'
 
-/** @param props.current - its name in addresses */
+/** @param props.current - the active tab's URL segment */
 export function AccessTabs({ datacenter, current }: { readonly datacenter: string; readonly current: string }) {
   const titles = [...Object.entries(ACCESS_KINDS).map(([name, { title }]) => [name, title] as const), AUTH_METHODS]
   return (

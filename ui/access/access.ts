@@ -1,5 +1,5 @@
 /**
- * What access control consists of, as the pages about it see it: tokens, policies and roles.
+ * Types and helpers for the ACL pages: tokens, policies and roles.
  */
 
 /** A link to a policy or a role. */
@@ -8,7 +8,7 @@ export interface Link {
   readonly Name: string
 }
 
-/** What tokens and roles may be given instead of policies; no datacenters are all. */
+/** Identities and templated policies of a token or role. An empty datacenter list means all datacenters. */
 export interface Identities {
   readonly ServiceIdentities?:
     | readonly { readonly ServiceName: string; readonly Datacenters?: readonly string[] | null }[]
@@ -23,33 +23,33 @@ export interface Identities {
     | null
 }
 
-/** A token, a policy or a role. Fields that a page does not know are kept when it is saved. */
+/** A token, policy or role. Unknown fields are preserved on save. */
 export interface AccessRecord extends Identities {
   readonly ID?: string
   readonly AccessorID?: string
-  /** Of tokens; hidden from who may not write them. */
+  /** Tokens only; redacted unless the user has acl:write. */
   readonly SecretID?: string
   readonly Name?: string
   readonly Description?: string
-  /** Of policies. */
+  /** Policies only. */
   readonly Rules?: string
-  /** Of policies: where they count; everywhere where there are none. */
+  /** Policies only: the datacenters where the policy applies; empty means all. */
   readonly Datacenters?: readonly string[] | null
   readonly Policies?: readonly Link[] | null
   readonly Roles?: readonly Link[] | null
   readonly Local?: boolean
-  /** Of tokens that a login has made. */
+  /** Set on tokens created by a login. */
   readonly AuthMethod?: string
   readonly CreateTime?: string
   readonly ExpirationTime?: string
-  /** Of a token that is made: how long it is good; empty for ever. */
+  /** The lifetime of a new token; empty means no expiry. */
   readonly ExpirationTTL?: string
   readonly Hash?: string
   readonly CreateIndex?: number
   readonly ModifyIndex?: number
 }
 
-/** Where records of a kind are, and which fields can be changed. */
+/** The labels, API paths and editable fields of one kind of record. */
 export interface AccessKind {
   readonly title: string
   readonly one: string
@@ -81,25 +81,25 @@ export const ACCESS_KINDS = {
     fields: ['Name', 'Policies', 'Identities'],
   },
 } as const satisfies Readonly<Record<string, AccessKind>>
-/** The name of a kind, as addresses have it. */
+/** A kind's name in URLs. */
 export type AccessName = keyof typeof ACCESS_KINDS
 
-/** Policies that every datacenter has, whose rules cannot be changed. */
+/** Whether a policy is built in, so that its rules cannot be changed. */
 export function isBuiltin({ ID = '' }: AccessRecord): boolean {
   return ID.startsWith('00000000-0000-0000-0000-')
 }
 
-/** The ID by which a record is asked for. */
+/** The ID used in a record's API path. */
 export function idOf({ AccessorID, ID = '' }: AccessRecord): string {
   return AccessorID ?? ID
 }
 
-/** What a record is called: tokens have no name. */
+/** A record's display name. Tokens have no name, so they fall back to the description or ID. */
 export function labelOf(record: AccessRecord): string {
   return record.Name || record.Description || idOf(record)
 }
 
-/** What a token or role may do, by name. */
+/** The names of the policies, roles and identities granted to a token or role. */
 export function grantsOf({ Policies, Roles, ...identities }: AccessRecord): readonly string[] {
   return [
     ...(Policies ?? []).map(({ Name }) => Name),

@@ -1,5 +1,5 @@
 /**
- * The editor of an auth method. What it has no field for stays as it was.
+ * Editor for an auth method. Fields without a form control are preserved.
  */
 import { useState } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
@@ -16,7 +16,7 @@ import { BindingRules } from './binding-rules.tsx'
 const METHOD = '/v1/acl/auth-method'
 interface EditorProps {
   readonly datacenter: string
-  /** The method; of a new one, what it begins as. */
+  /** The method to edit, or the initial values of a new one. */
   readonly method: AuthMethod
   readonly isNew: boolean
 }
@@ -90,7 +90,7 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
             <EditorButtons isNew={isNew} said={said} onDelete={isNew ? undefined : () => setDeleting(true)}>
               {!isNew && (
                 <button type="button" onClick={() => goTo(`${all}/create?like=${method.Name}`)}>
-                  Copy to a new one
+                  Duplicate
                 </button>
               )}
             </EditorButtons>
@@ -106,24 +106,27 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
           onDone={remove}
           onClose={() => setDeleting(false)}
         >
-          <p>All tokens of those who have logged in with it end at once, and its binding rules go with it.</p>
+          <p>All tokens issued by this auth method are revoked immediately, and its binding rules are deleted.</p>
         </Dialog>
       )}
     </>
   )
 }
 
-/** @throws Error that says where the configuration is no JSON */
+/** @throws Error with the position of a JSON syntax error in the configuration */
 function bodyOf({ config, ...fields }: MethodDraft): object {
   const Config: unknown = JSON.parse(config)
   return { ...fields, Config }
 }
 
-/** Makes a new auth method. @throws Error that says what is wrong */
+/**
+ * Creates an auth method.
+ * @throws Error with a message for the user
+ */
 async function createMethod(datacenter: string, draft: MethodDraft): Promise<void> {
   const body = JSON.stringify(bodyOf(draft))
   if (await isThere(apiPath(datacenter, METHOD, draft.Name))) {
-    throw new Error('There is such an auth method already: choose another name')
+    throw new Error('An auth method with this name already exists')
   }
   await ask(withQuery(apiPath(datacenter, METHOD), { cas: 0 }), { method: 'PUT', body })
 }

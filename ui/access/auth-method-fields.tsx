@@ -1,13 +1,13 @@
 /**
- * The fields of an auth method.
+ * Form fields for an auth method.
  */
 import { CodeField } from '../parts/code-field.tsx'
 import { facts } from '../server/facts.ts'
 import { AUTH_METHOD_TYPES, type AuthMethod } from './auth-method.ts'
 
-/** An auth method as it is edited. */
+/** An auth method being edited. */
 export interface MethodDraft extends Omit<AuthMethod, 'Config'> {
-  /** Its configuration, as JSON. */
+  /** The configuration as JSON text. */
   readonly config: string
 }
 
@@ -16,17 +16,17 @@ interface FieldsProps {
   readonly draft: MethodDraft
   readonly isNew: boolean
   readonly isReadOnly: boolean
-  /** Why the server did not take it. */
+  /** The server's error message from the last save. */
   readonly refusal: string
   readonly onChange: (changed: Partial<MethodDraft>) => void
 }
 
-/** The configuration that a type begins with. */
+/** The example configuration for a type. */
 export function exampleOf(type: string): string {
   return JSON.stringify(AUTH_METHOD_TYPES[type]?.config ?? {}, undefined, 2)
 }
 
-/** Name and type are settled when a method is made. */
+/** The form. Name and type can only be set at creation. */
 export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, refusal, onChange }: FieldsProps) {
   const { Name, DisplayName = '', Description = '', TokenLocality, MaxTokenTTL = '', config } = draft
   return (
@@ -46,7 +46,7 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, refusal
           </label>
         )}
         <label>
-          Name for people (optional)
+          Display name (optional)
           <input
             autocomplete="off"
             value={DisplayName}
@@ -64,22 +64,22 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, refusal
       </label>
       <div class="side-by-side">
         <label>
-          Its tokens are good for
+          Maximum token TTL
           <input
             autocomplete="off"
-            placeholder="ever, or as long as 30m or 8h"
+            placeholder="unlimited, or e.g. 30m or 8h"
             value={MaxTokenTTL}
             onInput={({ currentTarget }) => onChange({ MaxTokenTTL: currentTarget.value.trim() })}
           />
         </label>
         <label>
-          and in
+          Tokens are valid in
           <select
             value={TokenLocality === 'global' ? 'global' : 'local'}
             onChange={({ currentTarget }) => onChange({ TokenLocality: currentTarget.value })}
           >
             <option value="local">{datacenter} only</option>
-            {/* Only the primary makes tokens that are good everywhere. */}
+            {/* Only the primary can issue global tokens. */}
             {datacenter === facts.primaryDatacenter && <option value="global">all datacenters</option>}
           </select>
         </label>
@@ -98,7 +98,7 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, refusal
 
 function TypeField({ draft: { Type, config }, onChange }: Pick<FieldsProps, 'draft' | 'onChange'>) {
   const choose = (type: string) => {
-    // What somebody has written stays.
+    // Preserve a configuration that the user has edited.
     onChange(config === exampleOf(Type) ? { Type: type, config: exampleOf(type) } : { Type: type })
   }
   return (

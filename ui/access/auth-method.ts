@@ -1,14 +1,14 @@
 /**
- * Auth methods as pages see them: whom a datacenter trusts to say who somebody is, with an example of each type to begin with.
+ * Types and helpers for the auth method pages, with an example configuration for each type.
  */
 
-/** An auth method. Fields that a page does not know are kept when it is saved. */
+/** An auth method. Unknown fields are preserved on save. */
 export interface AuthMethod {
   readonly Name: string
   readonly Type: string
   readonly DisplayName?: string
   readonly Description?: string
-  /** Where its tokens are good: "global", or else in this datacenter alone. */
+  /** "global" if its tokens are valid in all datacenters; otherwise they are local. */
   readonly TokenLocality?: string
   readonly MaxTokenTTL?: string
   readonly Config?: Readonly<Record<string, unknown>> | null
@@ -23,7 +23,7 @@ interface AuthMethodType {
 
 export const AUTH_METHOD_TYPES: Readonly<Record<string, AuthMethodType>> = {
   jwt: {
-    about: 'People and programs log in with a JSON Web Token of an issuer that you trust, such as your CI.',
+    about: 'Users and applications log in with a JSON Web Token from an issuer that you trust, such as your CI system.',
     config: {
       JWKSURL: 'https://ci.example.com/keys',
       BoundIssuer: 'https://ci.example.com',
@@ -32,22 +32,22 @@ export const AUTH_METHOD_TYPES: Readonly<Record<string, AuthMethodType>> = {
     },
   },
   kubernetes: {
-    about: 'Pods log in with the token of their service account, which the API server of their cluster checks.',
+    about: 'Pods log in with their service account token, which is verified by the API server of their cluster.',
     config: {
       Host: 'https://10.0.0.1:6443',
-      CACert: 'The certificate of the API server’s authority, as PEM',
-      ServiceAccountJWT: 'The token of a service account that may check others',
+      CACert: 'The API server’s CA certificate, as PEM',
+      ServiceAccountJWT: 'The token of a service account that can create TokenReviews',
     },
   },
 }
 
-/** What binding rules of a method know of who logs in. Names are filled with them, and conditions compare them. */
+/** The identity attributes available to a method's binding rules, for selectors and bind name interpolation. */
 export function variablesOf({ Type, Config }: Pick<AuthMethod, 'Type' | 'Config'>): readonly string[] {
   if (Type === 'kubernetes') return ['serviceaccount.namespace', 'serviceaccount.name', 'serviceaccount.uid']
   return Object.values(Config?.['ClaimMappings'] ?? {}).map((name) => `value.${name}`)
 }
 
-/** A length of time as people write it: of "24h0m0s" the hours. */
+/** Shortens a Go duration: "24h0m0s" becomes "24h". */
 export function shortDuration(duration: string): string {
   return duration === '0s' ? '' : duration.replace(/(?<=[hm])0s$/, '').replace(/(?<=h)0m$/, '')
 }

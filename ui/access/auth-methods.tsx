@@ -1,5 +1,5 @@
 /**
- * Auth methods: whom a datacenter trusts to say who somebody is, and what those may do who log in.
+ * List and detail pages for ACL auth methods.
  */
 
 import { goTo, pathTo } from '../parts/address.ts'
@@ -25,14 +25,17 @@ export function AuthMethodsPage({ datacenter }: { readonly datacenter: string })
   return (
     <Page title={TITLE} datacenter={datacenter} actions={create}>
       <AccessTabs datacenter={datacenter} current="auth-methods" />
-      <Search label="Search in auth methods" choices={[]} />
+      <Search label="Search auth methods" choices={[]} />
       <Answer
         live={live}
         needs="acl:read"
         isEmpty={(methods) => methods.length === 0}
         empty={
           <Notice title="No auth methods yet">
-            <p>With one, programs and people get a token by logging in, such as pods by their service account.</p>
+            <p>
+              An auth method lets applications and users get a token by logging in, such as pods with their service
+              account.
+            </p>
           </Notice>
         }
       >
@@ -63,7 +66,7 @@ interface AuthMethodProps {
   readonly datacenter: string
   /** "create" for a new one. */
   readonly name: string
-  /** The name of the one that a new one begins as. */
+  /** The name of the method to duplicate. */
   readonly like: string
 }
 

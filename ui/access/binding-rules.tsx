@@ -1,5 +1,5 @@
 /**
- * The binding rules of an auth method: what those get who log in with it.
+ * Lists and edits an auth method's binding rules, which determine the permissions granted at login.
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
@@ -11,7 +11,7 @@ import { type AuthMethod, variablesOf } from './auth-method.ts'
 
 const RULE = '/v1/acl/binding-rule'
 
-/** What a login can get, by the names of the API. */
+/** Labels for the API's bind types. */
 const TARGETS: Readonly<Record<string, string>> = {
   service: 'service identity',
   node: 'node identity',
@@ -23,11 +23,11 @@ const TARGETS: Readonly<Record<string, string>> = {
 interface BindingRule {
   readonly ID: string
   readonly Description?: string
-  /** Empty: everybody who logs in. */
+  /** Empty matches every login. */
   readonly Selector?: string
   readonly BindType: string
   readonly BindName: string
-  /** What a templated policy is filled with. */
+  /** The variables of a templated policy. */
   readonly BindVars?: { readonly Name: string } | null
   readonly CreateIndex?: number
   readonly ModifyIndex?: number
@@ -55,12 +55,12 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
   }
   return (
     <section aria-labelledby="rules-heading">
-      <h2 id="rules-heading">Who gets what</h2>
+      <h2 id="rules-heading">Binding rules</h2>
       <Answer
         live={live}
         needs="acl:read"
         isEmpty={(rules) => rules.length === 0}
-        empty={<p>There is no binding rule: every login is refused.</p>}
+        empty={<p>There are no binding rules, so every login is denied.</p>}
       >
         {(rules) => (
           <ul class="cards">
@@ -72,10 +72,10 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
                     <button
                       type="button"
                       class="small"
-                      aria-label={`Change the rule for ${rule.BindName}`}
+                      aria-label={`Edit the rule for ${rule.BindName}`}
                       onClick={() => setEdited(rule)}
                     >
-                      Change
+                      Edit
                     </button>
                     <button
                       type="button"
@@ -109,7 +109,7 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
           onClose={() => setDeleted(undefined)}
         >
           <Rule rule={deleted} />
-          <p>Who logs in from now on does not get it. Tokens that there are keep it.</p>
+          <p>The rule no longer applies to new logins. Existing tokens are not affected.</p>
         </Dialog>
       )}
     </section>
@@ -120,7 +120,7 @@ function Rule({ rule }: { readonly rule: BindingRule }) {
   const { Selector = '', BindType, BindName, BindVars, Description = '' } = rule
   return (
     <>
-      <p>{Selector === '' ? 'Everybody who logs in' : <code>{Selector}</code>}</p>
+      <p>{Selector === '' ? 'Every login' : <code>{Selector}</code>}</p>
       <p>
         <span class="soft">gets the {TARGETS[BindType] ?? BindType} </span>
         <code>{BindName}</code>
@@ -163,24 +163,24 @@ function RuleWindow({ datacenter, method, rule, onClose }: RuleWindowProps) {
   }
   return (
     <Dialog
-      title={isNew ? 'Add a binding rule' : 'Change this binding rule'}
+      title={isNew ? 'Add a binding rule' : 'Edit this binding rule'}
       does={isNew ? 'Add' : 'Save'}
       onDone={save}
       onClose={onClose}
     >
       <label>
-        Who logs in
+        Selector
         <input
           name="selector"
           autocomplete="off"
           spellcheck={false}
-          placeholder={variables.length > 0 ? `everybody, or ${variables[0]} == "shop"` : 'everybody'}
+          placeholder={variables.length > 0 ? `all logins, or ${variables[0]} == "shop"` : 'all logins'}
           defaultValue={rule.Selector}
         />
       </label>
       <div class="side-by-side">
         <label>
-          What they get
+          Bind type
           <select value={type} onChange={({ currentTarget }) => setType(currentTarget.value)}>
             {Object.entries(TARGETS).map(([name, words]) => (
               <option key={name} value={name}>
@@ -190,19 +190,19 @@ function RuleWindow({ datacenter, method, rule, onClose }: RuleWindowProps) {
           </select>
         </label>
         <label>
-          Its name
+          Bind name
           <input name="name" required autocomplete="off" spellcheck={false} defaultValue={rule.BindName} />
         </label>
       </div>
       {type === 'templated-policy' && (
         <label>
-          The name that it is filled with
+          Template variable: name
           <input name="for" autocomplete="off" spellcheck={false} defaultValue={rule.BindVars?.Name} />
         </label>
       )}
       {variables.length > 0 && (
         <p class="soft">
-          Names may have what is known of who logs in:{' '}
+          Names can contain these variables:{' '}
           {variables.map((name, index) => (
             <span key={name}>
               {index > 0 && ', '}

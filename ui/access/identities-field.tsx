@@ -1,5 +1,5 @@
 /**
- * Identities of services and nodes, and templated policies: rules that are made of a name, so that nobody has to write them.
+ * Form field for service identities, node identities and templated policies, which generate ACL rules from a name.
  */
 
 import { useDatacenters } from '../federation/federation.ts'
@@ -12,7 +12,7 @@ import type { Identities } from './access.ts'
 const SERVICE = 'service'
 const NODE = 'node'
 
-/** One identity, whatever its kind. */
+/** An identity of any kind. */
 interface Identity {
   /** SERVICE, NODE or the name of a template. */
   readonly kind: string
@@ -64,8 +64,8 @@ export function IdentitiesField({ datacenter, value, onChange }: FieldProps) {
     onChange(divided(all.map((each, at) => (at === index ? { ...each, ...changed } : each))))
   }
   const kinds = [
-    [SERVICE, 'What a service needs, with its sidecar'],
-    [NODE, 'What a node needs'],
+    [SERVICE, 'Service identity'],
+    [NODE, 'Node identity'],
     ...Object.keys(templates).map((name) => [name, name] as const),
   ] as const
   const add = (kind: string) => {
@@ -113,7 +113,7 @@ function Row({ identity: { kind, name, datacenters }, takesName, onChange, onRem
       )}
       {kind === NODE ? (
         <select
-          aria-label="Its datacenter"
+          aria-label="Datacenter"
           value={datacenters[0]}
           onChange={({ currentTarget }) => onChange({ datacenters: [currentTarget.value] })}
         >
@@ -123,8 +123,8 @@ function Row({ identity: { kind, name, datacenters }, takesName, onChange, onRem
         </select>
       ) : (
         <Chosen
-          label="Good in"
-          adds="Only in"
+          label="Valid in"
+          adds="Restrict to"
           none="all datacenters"
           values={datacenters}
           options={new Map(all.map((each) => [each, each]))}

@@ -1,36 +1,37 @@
 /**
- * What a policy, role or token would allow while it is edited. The server says it, as it would decide about requests.
+ * Fetches a permissions preview for the policy, role or token being edited. The server evaluates it with the same logic
+ * as real requests.
  */
 import { useEffect, useState } from 'preact/hooks'
 import type { Problem } from '../parts/languages.ts'
 import { apiPath, ask } from '../server/request.ts'
 import type { AccessRecord } from './access.ts'
 
-/** The server is asked when the typing pauses. */
+/** Debounce for preview requests while the user types. */
 const PAUSE_MS = 300
 
 export interface Rule {
   readonly Resource: string
-  /** A name, or its beginning. */
+  /** A name or a name prefix. */
   readonly Segment: string
   readonly IsPrefix: boolean
   readonly Access: string
   readonly Intentions: string
 }
 
-/** One decision that is asked for. */
+/** One access check to evaluate. */
 export interface Question {
   readonly Resource: string
   readonly Access: string
   readonly Segment: string
 }
 
-/** What the server says of a record. */
+/** The server's evaluation of a record. */
 export interface Preview {
   readonly rules: readonly Rule[]
   readonly byDefault: string
   readonly isAllowed: boolean
-  /** Why there is none. */
+  /** The error that prevented the evaluation. */
   readonly problem?: Problem
 }
 

@@ -1,5 +1,6 @@
 /**
- * One config entry: made from an example of its kind, changed, or shown where a custom resource of Kubernetes makes it.
+ * Pages to create a config entry from an example and to edit one. Entries managed by a Kubernetes custom resource are
+ * read-only.
  */
 import { useState } from 'preact/hooks'
 import { address, goTo, pathTo } from '../parts/address.ts'
@@ -25,7 +26,7 @@ import {
   writeRight,
 } from './config-entry.ts'
 
-const LABEL = 'The entry, as JSON'
+const LABEL = 'Config entry (JSON)'
 
 interface EntryProps {
   readonly datacenter: string
@@ -33,7 +34,7 @@ interface EntryProps {
   readonly name: string
 }
 
-/** Shows an entry, which can be changed where no custom resource does it. */
+/** Shows an entry, which is editable unless a custom resource manages it. */
 export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
   const path = apiPath(datacenter, ENTRIES, kind, name)
   const live = useLive<ConfigEntry>(path)
@@ -82,7 +83,7 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
   )
 }
 
-/** The right to write what is typed; while it cannot be read, that of the example. */
+/** The permission needed to write the entered text, or the example's kind while the text does not parse. */
 function rightFor(text: string, kind: string) {
   try {
     const entry = parseEntry(text)
@@ -103,7 +104,8 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
     event.preventDefault()
     try {
       const entry = parseEntry(text)
-      if (!(await writeEntry(datacenter, entry, 0))) throw new Error('There is such an entry already: change that one')
+      if (!(await writeEntry(datacenter, entry, 0)))
+        throw new Error('This config entry already exists: edit it instead')
       goTo(pathTo(datacenter, 'config', entry.Kind, nameOfEntry(entry)))
     } catch (thrown) {
       setRefusal((thrown as Error).message)
@@ -117,14 +119,14 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
     >
       <form onSubmit={submit}>
         <label>
-          Begin with the example of
+          Start from the example for
           <select
             value={kind}
             aria-describedby="about"
             onChange={({ currentTarget }) => {
               const { value } = currentTarget
               setKind(value)
-              // What somebody has written stays until they say otherwise.
+              // Preserve text that the user has edited.
               if (isExample) setText(exampleOf(value))
               setRefusal('')
             }}
@@ -145,7 +147,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
           aside={
             !isExample && (
               <button type="button" class="small" onClick={() => setText(exampleOf(kind))}>
-                Replace it with the example
+                Reset to the example
               </button>
             )
           }

@@ -1,5 +1,5 @@
 /**
- * A config entry as it is edited: as JSON, with what it takes to write it.
+ * Helpers for editing a config entry as JSON and writing it with check-and-set.
  */
 import type { ConfigEntry } from '../server/answers.ts'
 import { facts } from '../server/facts.ts'
@@ -7,10 +7,10 @@ import { isSame } from '../server/overwrite.ts'
 import { apiPath, ask, isThere, withQuery } from '../server/request.ts'
 
 export const ENTRIES = '/v1/config'
-/** What it takes to read them. */
-export const CONFIG_NEEDS = 'service:read, and for gateways and the mesh mesh:read'
+/** The permissions needed to read config entries. */
+export const CONFIG_NEEDS = 'service:read (mesh:read for gateways and the mesh)'
 
-/** The right to write an entry, and the name that it is on. */
+/** The permission needed to write an entry, and the resource name that it applies to. */
 export function writeRight(kind: string, name: string): { readonly right: string; readonly on: string } {
   const write = facts.entryKinds[kind]?.write ?? 'mesh'
   return { right: `${write}:write`, on: write === 'mesh' ? '' : name }
@@ -18,39 +18,42 @@ export function writeRight(kind: string, name: string): { readonly right: string
 
 export const aboutKind = (kind: string): string | undefined => facts.entryKinds[kind]?.about
 
-/** The kinds that people write. */
+/** The kinds that users can create. */
 export const WRITTEN_KINDS: readonly string[] = Object.keys(facts.entryKinds).filter(
   (kind) => facts.entryKinds[kind]?.example !== undefined,
 )
 
-/** The text of an entry to begin with. */
+/** The example entry for a kind, as JSON text. */
 export function exampleOf(kind: string): string {
   return JSON.stringify(facts.entryKinds[kind]?.example ?? { Kind: kind, Name: '' }, undefined, 2)
 }
 
-/** The name by which an entry is asked for. */
+/** The name used in an entry's API path. */
 export function nameOfEntry({ Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>): string {
   return Name ?? Kind
 }
 
-/** The text of an entry, without what the server adds. */
+/** Formats an entry as JSON, without the server-set fields. */
 export function textOfEntry({ CreateIndex: _made, ModifyIndex: _changed, Hash: _hash, ...entry }: ConfigEntry): string {
   return JSON.stringify(entry, undefined, 2)
 }
 
-/** Reads what was typed. @throws Error that says what is wrong */
+/**
+ * Parses the entered text.
+ * @throws Error with a message for the user
+ */
 export function parseEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
   try {
     return JSON.parse(text)
   } catch {
-    throw new Error('It is no JSON yet')
+    throw new Error('The text is not valid JSON')
   }
 }
 
 /**
- * The index that an entry has in the primary, where it is written; a copy has another one.
+ * Returns an entry's ModifyIndex in the primary, where writes go. A replica has a different index.
  *
- * @returns undefined where there is not the entry any more that is shown
+ * @returns undefined if the entry has changed or been deleted since it was displayed
  */
 export async function indexInPrimary(shown: ConfigEntry): Promise<number | undefined> {
   const path = apiPath(facts.primaryDatacenter, ENTRIES, shown.Kind, nameOfEntry(shown))
@@ -59,7 +62,7 @@ export async function indexInPrimary(shown: ConfigEntry): Promise<number | undef
   return isSame(parseEntry(textOfEntry(now)), parseEntry(textOfEntry(shown))) ? now.ModifyIndex : undefined
 }
 
-/** Writes an entry over a version, 0 for none, and answers whether it was still that one. */
+/** Writes an entry with check-and-set (0 creates it), and returns whether the write succeeded. */
 export async function writeEntry(datacenter: string, entry: unknown, cas: number): Promise<boolean> {
   const path = withQuery(ENTRIES, { dc: datacenter, cas })
   return (await (await ask(path, { method: 'PUT', body: JSON.stringify(entry) })).json()) === true

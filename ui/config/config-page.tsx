@@ -1,5 +1,5 @@
 /**
- * Config entries: how services are routed, split, resolved and called. They are the same in all datacenters.
+ * The list page for config entries, which are the same in all datacenters.
  */
 import { goTo, pathTo } from '../parts/address.ts'
 import { isOfKubernetes } from '../parts/kubernetes.tsx'
@@ -32,7 +32,7 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
         isEmpty={(entries) => entries.length === 0}
         empty={
           <Notice title="No config entries yet">
-            <p>With them requests are routed, split over versions, and sent to another datacenter when one fails.</p>
+            <p>Config entries route requests, split traffic between versions, and fail over to other datacenters.</p>
           </Notice>
         }
       >

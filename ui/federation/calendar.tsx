@@ -1,5 +1,5 @@
 /**
- * When certificates end, in all datacenters: columns from what has ended to what has years left. One kind stands together.
+ * Certificate expiry calendar for all datacenters, with columns from expired to years away, grouped by kind.
  */
 import { useState } from 'preact/hooks'
 import type { CertificateStatus } from '#client'
@@ -9,9 +9,9 @@ import { certificateName } from './certificate-names.ts'
 import type { View } from './federation.ts'
 
 const DAY_MS = 86_400_000
-/** Columns with the days that they reach to. What ends in none of them ends later. */
+/** The columns and their upper bounds in days. */
 const COLUMNS = [
-  { title: 'Ended', days: 0 },
+  { title: 'Expired', days: 0 },
   { title: 'Within a day', days: 1 },
   { title: 'Within a week', days: 7 },
   { title: 'Within a month', days: 30 },
@@ -19,7 +19,7 @@ const COLUMNS = [
   { title: 'Later', days: Number.POSITIVE_INFINITY },
 ] as const
 
-/** Certificates of one kind that a column lists: those that end first. */
+/** Maximum number of certificates listed per group, earliest expiry first. */
 const MAX_LISTED = 100
 
 const HEALTH: Readonly<Record<string, Health>> = { ok: 'passing', soon: 'warning', expired: 'critical' }
@@ -57,17 +57,17 @@ export function Calendar({ views }: { readonly views: readonly View[] }) {
   )
 }
 
-/** All datacenters have the roots of the primary: they are shown once. */
+/** All datacenters share the primary's roots, so they are shown only once. */
 function firstWithRoot(views: readonly View[]): string | undefined {
   return views.find(({ live }) => live.value?.Certificates.some(({ Kind }) => Kind === 'root'))?.from
 }
 
 function dateOf(days: number): string {
-  if (days === 0) return 'nothing accepts them'
+  if (days === 0) return 'no longer accepted'
   return Number.isFinite(days) ? `until ${date.format(Date.now() + days * DAY_MS)}` : 'after that'
 }
 
-/** @param props.certificates - the nearest end first */
+/** @param props.certificates - sorted by expiry, earliest first */
 function Groups({ certificates }: { readonly certificates: readonly Listed[] }) {
   const groups = Map.groupBy(certificates, ({ Kind, State }) => `${Kind} ${State}`)
   return (
@@ -91,11 +91,11 @@ function Group({ group }: { readonly group: readonly Listed[] }) {
         <Mark health={HEALTH[first.State] ?? 'unknown'} words={first.Kind} />
         {group.length > 1 && <span class="badge">{group.length}</span>}
         <p class="soft">
-          {group.length > 1 && 'the first '}
+          {group.length > 1 && 'earliest '}
           <When at={first.NotAfter} />
         </p>
       </summary>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a long list is scrolled by keyboard, too */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a long list must be scrollable by keyboard */}
       <ul tabIndex={0}>
         {(isOpen ? group.slice(0, MAX_LISTED) : []).map((certificate) => (
           <li key={`${certificate.datacenter} ${certificate.KeyID} ${certificate.Name}`}>
@@ -105,7 +105,7 @@ function Group({ group }: { readonly group: readonly Listed[] }) {
             </span>
           </li>
         ))}
-        {group.length > MAX_LISTED && <li class="soft">and {group.length - MAX_LISTED} that end later</li>}
+        {group.length > MAX_LISTED && <li class="soft">and {group.length - MAX_LISTED} that expire later</li>}
       </ul>
     </details>
   )

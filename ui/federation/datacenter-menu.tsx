@@ -1,5 +1,5 @@
 /**
- * The menu of datacenters. The page stays the same when another one is chosen.
+ * The datacenter selector. Switching datacenters stays on the same page.
  */
 import { useRef } from 'preact/hooks'
 import { address, sameIn } from '../parts/address.ts'

@@ -1,5 +1,5 @@
 /**
- * The datacenters of the federation, a row for each.
+ * The table of the federation's datacenters.
  */
 
 import { Mark } from '../parts/health.tsx'
@@ -8,7 +8,7 @@ import { Badges } from './datacenter-menu.tsx'
 import { healthOfDatacenter, statusOf, type View } from './federation.ts'
 import { Copies, Gateways, serversOf } from './status-parts.tsx'
 
-/** Lists the datacenters, each as it sees itself where it can be asked. */
+/** Lists the datacenters, using each one's own view of itself if it is reachable. */
 export function Datacenters({ views }: { readonly views: readonly View[] }) {
   const hasOthers = views.length > 1
   return (
@@ -20,7 +20,7 @@ export function Datacenters({ views }: { readonly views: readonly View[] }) {
             <th scope="col">Name</th>
             <th scope="col">Servers</th>
             <th scope="col">Mesh gateways</th>
-            {hasOthers && <th scope="col">Copied from {facts.primaryDatacenter}</th>}
+            {hasOthers && <th scope="col">Replication from {facts.primaryDatacenter}</th>}
           </tr>
         </thead>
         <tbody>
@@ -41,7 +41,7 @@ interface RowProps {
 
 function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
   const status = statusOf(name, views)
-  // Only the primary is copied from, and only by the others.
+  // Only secondaries replicate, and only from the primary.
   const copied = live.value?.Datacenters.find(({ Replication }) => Replication !== null)
   return (
     <tr>
@@ -53,10 +53,10 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
           </span>
         </span>
       </th>
-      <td data-label="Servers">{status === undefined ? 'not known' : serversOf(status)}</td>
-      <td data-label="Mesh gateways">{status === undefined ? 'not known' : <Gateways status={status} />}</td>
+      <td data-label="Servers">{status === undefined ? 'unknown' : serversOf(status)}</td>
+      <td data-label="Mesh gateways">{status === undefined ? 'unknown' : <Gateways status={status} />}</td>
       {hasOthers && (
-        <td data-label={`Copied from ${facts.primaryDatacenter}`}>
+        <td data-label={`Replication from ${facts.primaryDatacenter}`}>
           {copied !== undefined && <Copies status={copied} />}
         </td>
       )}

@@ -1,5 +1,5 @@
 /**
- * Links between datacenters. Each has two directions, and each direction is known where it begins.
+ * Models the links between datacenters. Each link has two directions, each reported by its source datacenter.
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
 import { type Health, worstFirst } from '../parts/health.tsx'
@@ -11,34 +11,34 @@ export interface Direction {
   readonly from: string
   readonly to: string
   readonly health: Health
-  /** How it is, in a word or a few. */
+  /** A short status label. */
   readonly words: string
-  /** What `from` knows of `to`; undefined while that cannot be known. */
+  /** The status of `to` as seen by `from`; undefined if unavailable. */
   readonly status: DatacenterStatus | undefined
-  /** What goes through the mesh gateways of `from` to `to`; undefined where none of them tells. */
+  /** Traffic from the mesh gateways of `from` to `to`; undefined if none of them reports any. */
   readonly traffic: FederationStatus['Traffic'][string] | undefined
 }
 
-/** A link between two datacenters, with what its two ends say. */
+/** A link between two datacenters, with the status from both sides. */
 export interface Link {
-  /** The names of both, as the address of the page has them. */
+  /** Both names, as they appear in the page URL. */
   readonly key: string
   readonly directions: readonly [Direction, Direction]
-  /** That of the worse direction. */
+  /** The health of the worse direction. */
   readonly health: Health
-  /** The round-trip time between servers of both, in milliseconds; undefined while it is not known. */
+  /** Round-trip time between their servers; undefined if unknown. */
   readonly tookMs: number | undefined
 }
 
-/** Bytes per second that a link carries, both ways, whoever called; undefined where no gateway tells. */
+/** The link's total throughput in bytes per second, in both directions; undefined if no gateway reports traffic. */
 export function rateOf({ directions }: Link): number | undefined {
   const told = directions.flatMap(({ traffic }) => (traffic === undefined ? [] : [traffic]))
   if (told.length === 0) return undefined
   return told.reduce((sum, { SentPerSecond, ReceivedPerSecond }) => sum + SentPerSecond + ReceivedPerSecond, 0)
 }
 
-/** Why it is not known how a datacenter reaches others, by the status of the answer. */
-const UNKNOWN: Readonly<Record<number, string>> = { 403: 'not permitted to see', 501: 'not told by Consul' }
+/** Why a datacenter's view is unavailable, by HTTP status. */
+const UNKNOWN: Readonly<Record<number, string>> = { 403: 'permission denied', 501: 'not reported by Consul' }
 
 /** One link for each pair of datacenters, the worst first. */
 export function linksOf(views: readonly View[], coordinates: readonly DatacenterCoordinates[]): readonly Link[] {
@@ -58,10 +58,10 @@ function directionOf({ from, live }: View, to: string): Direction {
   const traffic = live.error === undefined ? live.value?.Traffic[to] : undefined
   const known = (health: Health, words: string): Direction => ({ from, to, health, words, status, traffic })
   if (live.error !== undefined) {
-    return known('unknown', UNKNOWN[live.error.status] ?? `not known: ${from} does not answer`)
+    return known('unknown', UNKNOWN[live.error.status] ?? `unknown: ${from} is not responding`)
   }
-  if (status === undefined) return known('unknown', live.value === undefined ? 'asking' : 'never met')
+  if (status === undefined) return known('unknown', live.value === undefined ? 'loading' : 'never connected')
   if (!status.RPC.OK) return known('critical', 'broken')
   const health = healthOfDatacenter(status)
-  return known(health, health === 'passing' ? 'reached' : 'reached, with problems')
+  return known(health, health === 'passing' ? 'connected' : 'connected, with problems')
 }

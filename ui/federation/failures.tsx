@@ -1,5 +1,5 @@
 /**
- * What fails in any datacenter, though the datacenters reach each other: the services and nodes with failing checks.
+ * Summary of the services and nodes with failing health checks in any datacenter.
  */
 import { pathTo } from '../parts/address.ts'
 import { Mark } from '../parts/health.tsx'
@@ -7,17 +7,17 @@ import { amount } from '../parts/parts.tsx'
 import { useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
-/** More names would hide the links below. */
+/** More names would push the links below out of view. */
 const MAX_NAMED = 5
 
-/** A service with failing checks; or a node, for checks that are of no service. */
+/** A service with failing checks, or a node with failing node-level checks. */
 interface Failing {
   readonly Service: string
   readonly Node: string
   readonly ChecksCritical: number
 }
 
-/** Names what fails, and leads there; nothing where all is well. */
+/** Links to the failing services and nodes. Renders nothing if there are none. */
 export function Failures({ datacenters }: { readonly datacenters: readonly string[] }) {
   const lives = useLives<readonly Failing[]>(
     datacenters.map((name) => apiPath(name, '/v1/internal/summary/failing')),

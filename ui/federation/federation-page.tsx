@@ -1,5 +1,5 @@
 /**
- * The front page: whether the federation is whole, which link is broken and what to do, and when certificates end.
+ * The front page: overall federation health, broken links with suggested fixes, and certificate expiry.
  */
 
 import { Mark } from '../parts/health.tsx'
@@ -14,7 +14,7 @@ import { Links } from './links.tsx'
 import { Timeline } from './timeline.tsx'
 import { brokenText } from './verdict.ts'
 
-/** The federation as all of its datacenters see it. */
+/** Shows the federation as seen from each of its datacenters. */
 export function FederationPage({ datacenter }: { readonly datacenter: string }) {
   const views = useViews()
   const own = views.find(({ from }) => from === facts.datacenter)?.live ?? {}
@@ -36,7 +36,7 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
   )
 }
 
-/** Whether a datacenter answers, though not with what was asked. */
+/** Whether a datacenter is reachable but denied the request or does not support it. */
 const isRefusal = (status: number): boolean => status === 403 || status === 501
 
 function Summary({ views }: { readonly views: readonly View[] }) {
@@ -44,23 +44,23 @@ function Summary({ views }: { readonly views: readonly View[] }) {
   const silent = views.filter(({ live }) => live.error !== undefined && !isRefusal(live.error.status))
   const broken =
     brokenText(views) ??
-    (silent.length > 0 ? `No answer comes from ${silent.map(({ from }) => from).join(', ')}` : undefined)
+    (silent.length > 0 ? `No response from ${silent.map(({ from }) => from).join(', ')}` : undefined)
   if (problems.length > 0 || broken !== undefined) {
-    const attention = problems.length === 1 ? 'One thing needs attention' : `${problems.length} things need attention`
+    const attention = problems.length === 1 ? '1 problem needs attention' : `${problems.length} problems need attention`
     return (
       <section aria-labelledby="problems-heading">
         <h2 id="problems-heading" class="verdict">
           <Mark health="critical" words={broken ?? attention} />
         </h2>
-        {problems.length === 0 && <p>The links below say since when, and why.</p>}
+        {problems.length === 0 && <p>The links below show the cause and when it began.</p>}
         <Problems problems={problems} />
       </section>
     )
   }
   const words =
     views.length === 1
-      ? 'This datacenter is the only one'
-      : `The federation is whole: ${views.length} datacenters reach each other`
+      ? 'This is the only datacenter'
+      : `The federation is healthy: all ${views.length} datacenters are connected`
   return (
     <p class="verdict">
       <Mark health="passing" words={words} />

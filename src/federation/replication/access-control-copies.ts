@@ -1,9 +1,10 @@
 /**
- * Copies policies, roles and global tokens together: what a token is denied before and after a change in the primary, it is denied
- * at every moment between, though another policy or role denies it then.
+ * Replicates ACL policies, roles and global tokens together. Invariant: if a token is denied something both before and
+ * after a change in the primary, it is denied at every point in between, even if the deny rule moves to another policy
+ * or role.
  *
- * A change of policies or roles takes along all that has changed in access control, as of one moment, in one transaction. Tokens
- * alone are copied while the policies and roles that they link to are here as the primary has them.
+ * When policies or roles change, all ACL changes are read as a consistent snapshot and written in one transaction.
+ * Tokens are replicated on their own only while their linked policies and roles are up to date.
  */
 import { builtinPolicyById } from '#acl'
 import type { ACLPolicy, ACLPolicyListStub, ACLRole, ACLToken } from '#codec'
@@ -24,13 +25,13 @@ import {
 import { changes, writeCopies } from './replicated-writes.ts'
 import { type Difference, type Round, textIn } from './replication.ts'
 
-/** Objects per transaction, where each may be written by itself; each takes a few of its keys. */
+/** Objects per transaction when atomicity is not required. Each object uses a few of the transaction's keys. */
 const OBJECTS_PER_COMMIT = 16
-/** Most objects that change at one moment; the store takes little more. */
+/** Maximum number of objects in one atomic change, which is close to the store's limit. */
 export const OBJECTS_AT_ONCE = 900
 /**
- * How often the primary is asked again because something has changed between its answers. One in which policies change all the time
- * is copied from different moments then: else what is revoked there would never be revoked here.
+ * Maximum number of attempts to read a consistent snapshot. After that an inconsistent one is used: otherwise a primary
+ * whose policies change constantly would never have its revocations replicated.
  */
 const MAX_LOOKS = 5
 
@@ -47,9 +48,9 @@ export function sameHash(left: Hashed, right: Hashed): boolean {
 }
 
 /**
- * Whether a copy says the same as what the primary lists. Its hash is made of all texts joined, so it does not tell one field from
- * another: a description from rules, a node from a service, a link to what is deleted, and so not shown, from none. So all fields that
- * lists show have to be equal, too.
+ * Whether a replica equals the object that the primary lists. The hash alone is not enough: it covers the concatenated
+ * fields, so it cannot distinguish a description from rules, a node from a service, or a link to a deleted object from
+ * no link. So all listed fields are compared too.
  */
 function isSame(own: Hashed & Partial<Shown>, theirs: Hashed & Partial<Shown>): boolean {
   return sameHash(own, theirs) && shown(own) === shown(theirs)
@@ -59,7 +60,7 @@ type Shown = Linking & Identified & Pick<ACLPolicy, 'Name' | 'Description' | 'Da
 
 function shown(object: Partial<Shown>): string {
   const { Name, Description, Datacenters, ServiceIdentities, NodeIdentities, TemplatedPolicies } = object
-  // Names in links are those of today.
+  // Compare links by ID only, since their names are resolved at read time.
   const links = [object.Policies, object.Roles].map((some) => some?.map(({ ID }) => ID))
   const all = { Name, Description, Datacenters, links, ServiceIdentities, NodeIdentities, TemplatedPolicies }
   return JSON.stringify(all, (_, value: unknown) => (Array.isArray(value) && value.length === 0 ? null : value))
@@ -68,7 +69,10 @@ function shown(object: Partial<Shown>): string {
 export const samePolicy = (own: ListedPolicy, theirs: ListedPolicy): boolean => isSame(own, theirs)
 export const sameRole = (own: ListedRole, theirs: ListedRole): boolean => isSame(own, theirs)
 
-/** Whoever replaces a secret deletes the token and makes it anew under its accessor: the hash says nothing of that. */
+/**
+ * Also compares CreateTime: replacing a secret means recreating the token under the same accessor, which the hash does
+ * not reflect.
+ */
 export function sameToken(own: ListedToken, theirs: ListedToken): boolean {
   return Date.parse(own.CreateTime) === Date.parse(theirs.CreateTime) && isSame(own, theirs)
 }
@@ -77,15 +81,15 @@ export function heldTokens(state: State): readonly ACLToken[] {
   return state.read((tx) => tx.aclTokens.all().filter(({ Local }) => !Local)).value
 }
 
-/** What differs between one kind of object here and in the primary. */
+/** The diff between the local objects of one kind and the primary's. */
 interface Differing<L, T> {
   readonly gone: readonly T[]
-  /** Of those that are here in another form. */
+  /** Objects that exist locally with different contents. */
   readonly changed: readonly L[]
   readonly added: readonly L[]
 }
 
-/** A list of the primary, with the keys of records that cannot be read here: these exist there. */
+/** A list from the primary, plus the keys of records that exist there but could not be decoded. */
 interface Seen<T> {
   readonly items: readonly T[]
   readonly unreadable: ReadonlySet<string>
@@ -103,24 +107,27 @@ export interface AccessControlDependencies extends PrimaryDependencies {
 
 export class AccessControlCopies {
   readonly #dependencies: AccessControlDependencies
-  /** Resolves when nobody copies. */
+  /** Resolves when no write is in progress. */
   #turn: Promise<void> = Promise.resolve()
 
   constructor(dependencies: AccessControlDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** Copies all that differs. @param isNeeded - whether something still does when it is our turn */
+  /**
+   * Replicates all ACL objects that differ.
+   * @param isNeeded - checked after acquiring the lock; whether there is still a difference
+   */
   copyAll(round: Round, isNeeded: () => boolean): Promise<void> {
     return this.inTurn(round, async () => {
       if (isNeeded()) await this.#copyAll(round)
     })
   }
 
-  /** Copies tokens that differ, and all else where what they link to differs, too. */
+  /** Replicates the tokens that differ. Falls back to all ACL objects if their linked policies or roles differ too. */
   copyTokens({ deletions, upserts }: Difference<ListedToken>, round: Round): Promise<void> {
     return this.inTurn(round, async () => {
-      // Revoked ones go though the primary hides the secrets of others, which are not copied then.
+      // Delete first, so that revocations apply even if the primary redacts secrets and the upserts fail.
       const isDone =
         (await this.#copyTokens({ deletions, upserts: [] }, round)) &&
         (await this.#copyTokens({ deletions: [], upserts }, round))
@@ -129,15 +136,15 @@ export class AccessControlCopies {
   }
 
   /**
-   * Resolves when all is written that was asked for before. Who compares a list with what is here earlier could take a change for
-   * undone already that is only about to be written, and would never undo it.
+   * Resolves when all previously queued writes have finished. A diff taken earlier could miss that a pending write has
+   * since been reverted in the primary, and the revert would never be replicated.
    */
   async untilWritten(signal: AbortSignal): Promise<void> {
     await this.#turn
     signal.throwIfAborted()
   }
 
-  /** Runs `copy` when no other write of replicated ACL objects is in progress. */
+  /** Runs `copy` with exclusive write access to the replicated ACL objects. */
   async inTurn(round: Round, copy: () => Promise<void>): Promise<void> {
     const before = this.#turn
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -151,7 +158,7 @@ export class AccessControlCopies {
     }
   }
 
-  /** @returns false where more than these tokens has changed */
+  /** @returns false if more than these tokens has changed */
   async #copyTokens({ deletions, upserts }: Difference<ListedToken>, round: Round): Promise<boolean> {
     const { state, tokens } = this.#dependencies
     const here = indexed(heldTokens(state), 'AccessorID')
@@ -159,7 +166,7 @@ export class AccessControlCopies {
       const own = here.get(token.AccessorID)
       return own !== undefined && sameToken(own, token)
     }
-    // Some may have been copied since the list was asked for.
+    // Some may have been replicated since the list was fetched.
     const gone = deletions.flatMap(({ AccessorID }) => here.get(AccessorID) ?? [])
     const wanted = upserts.filter((token) => !isHere(token))
     if (gone.length + wanted.length === 0) return true
@@ -173,7 +180,7 @@ export class AccessControlCopies {
           ),
       this.#hasLinksOf(wanted, round),
     ])
-    // New tokens that were changed since are copied a moment later.
+    // New tokens that have changed since the list are picked up by the next round.
     if (isCurrent === false || details.overtaken.some((accessor) => here.has(accessor)) || back.length > 0) return false
     await round.confirmPrimary()
     const found = isCurrent === undefined ? details.found.map((token) => this.#withoutPart(token)) : details.found
@@ -183,8 +190,9 @@ export class AccessControlCopies {
   }
 
   /**
-   * A token of whose policies and roles some are missing here, and stay so: without all others. The primary is asked about it then,
-   * and while that is gone, nothing is allowed that a missing one may deny. Without a hash it is copied anew when they come.
+   * Strips all valid links and identities from a token if some of its policies or roles are missing locally and cannot
+   * be replicated. The token is then resolved in the primary, and while the primary is down it allows nothing that a
+   * missing policy might deny. Its hash is cleared, so that it is replicated again once the links arrive.
    */
   #withoutPart(token: ACLToken): ACLToken {
     const { Policies, Roles } = this.#dependencies.state.read((tx) => {
@@ -201,9 +209,9 @@ export class AccessControlCopies {
   }
 
   /**
-   * Whether the policies and roles that these link to are here as the primary has them.
+   * Whether the linked policies and roles are up to date locally.
    *
-   * @returns undefined where the primary does not show them
+   * @returns undefined if the primary denies access to them
    */
   async #hasLinksOf(holders: readonly Linking[], round: Round): Promise<boolean | undefined> {
     const { state } = this.#dependencies
@@ -222,7 +230,7 @@ export class AccessControlCopies {
         return [...policyIds].every((ID) => builtinPolicyById(ID) || isPolicyHere(ID)) && [...roleIds].every(isRoleHere)
       }).value
     } catch (error) {
-      // Who shows no token needs no replication token: then there are no policies to wait for.
+      // The anonymous token is replicated without a replication token; in that case there are no policies to wait for.
       const isRefused =
         federationError.is(error, 'REPLICATION_TOKEN_MISSING') || endpointError.is(error, 'REMOTE_REFUSED')
       if (isRefused) return undefined
@@ -250,8 +258,8 @@ export class AccessControlCopies {
     const denies = ({ Rules }: ACLPolicy) => /deny/i.test(Rules)
     const deletedTokens = this.#deletedTokens(tokens.gone)
     const newLinks = [...putPolicies(policies.added), ...putRoles(roles.added)]
-    // These alone change what is here already, so they take effect at one moment. Where they are too many, they do so in the
-    // primary's order, and what denies goes last.
+    // Only these changes affect existing objects, so they are committed atomically. If they exceed one transaction,
+    // they are applied in the primary's order, and policies with deny rules are deleted last.
     const changed = [
       ...[...putPolicies(policies.changed), ...putRoles(roles.changed), ...putTokens(tokens.changed)].sort(
         (one, other) => one.record.ModifyIndex - other.record.ModifyIndex,
@@ -269,7 +277,7 @@ export class AccessControlCopies {
     await writeCopies(state, newTokens, OBJECTS_PER_COMMIT, round)
   }
 
-  /** Asks the primary for all that differs, until its answers are of one moment. */
+  /** Fetches everything that differs from the primary, retrying until the responses form a consistent snapshot. */
   async #look(round: Round) {
     const { state, tokens: source } = this.#dependencies
     let before = await this.#links(round)
@@ -309,7 +317,10 @@ export class AccessControlCopies {
     return { policies, roles }
   }
 
-  /** Policies and roles are copied though the primary hides the secrets of tokens, which their own replicator reports. */
+  /**
+   * Policies and roles are replicated even if the primary redacts token secrets; the token replicator reports that
+   * error.
+   */
   async #secretsOf(wanted: readonly ListedToken[], round: Round): Promise<Details<ACLToken>> {
     try {
       return await detailsOf(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
@@ -354,7 +365,7 @@ function differing<L, T extends L>(
     return known !== undefined && !isSame(known, one)
   }
   return {
-    // Without a readable key, an unreadable record may be any of ours.
+    // An undecodable record without a key could be any local record, so delete nothing.
     gone: unreadable.has('') ? [] : own.filter((one) => !there.has(textIn(one, id))),
     changed: items.filter(isChanged),
     added: items.filter((one) => !here.has(textIn(one, id))),
@@ -378,7 +389,7 @@ function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
   return new Map(all.map((one) => [textIn(one, id), one]))
 }
 
-/** Returns a record without the primary's indexes, because our own commit sets them. */
+/** Returns a record without the primary's indexes, because the local commit sets them. */
 export function asCopy<T extends object>(record: T): T {
   return { ...record, CreateIndex: 0, ModifyIndex: 0 }
 }

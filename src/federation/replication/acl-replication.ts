@@ -1,9 +1,10 @@
 /**
- * Access control in a secondary: policies, roles and global tokens are copies of the primary's.
+ * ACL replication: a secondary replicates the primary's policies, roles and global tokens.
  *
- * Compared by identifier; the primary's index says what may have changed since the last round, the hash whether it did. What differs
- * is copied together (access-control-copies.ts). Local tokens belong to their datacenter and are never compared. Where the primary
- * hides secrets from the replication token, tokens are deleted but not copied: incomplete copies would lock out valid users.
+ * Objects are matched by ID. The primary's index shows which may have changed since the last round, and the hash shows
+ * whether they did. Differences are written together (access-control-copies.ts). Local tokens belong to their
+ * datacenter and are never compared. If the primary redacts secrets for the replication token, tokens are deleted but
+ * not written, because incomplete replicas would lock out valid users.
  *
  * Source: docs/protocol/rpc.md §11.
  */
@@ -49,9 +50,9 @@ interface Hashed extends Copied {
 }
 
 /**
- * Compares objects by their IDs and hashes, and returns what to delete and what to copy.
+ * Diffs objects by ID and hash, and returns the deletions and upserts.
  *
- * @param lastIndex - of the last round; what is not newer is as it was copied
+ * @param lastIndex - the last round's index; objects that are not newer are assumed unchanged
  */
 export function compareByHash<T extends Hashed>(
   local: readonly T[],
@@ -71,7 +72,7 @@ export function compareByHash<T extends Hashed>(
   }
 }
 
-/** Whether our copies have no such difference any more: all types are copied together. */
+/** Whether a diff has already been applied, which can happen because all ACL types are replicated together. */
 function isCopied<T, L extends T>(
   { deletions, upserts }: Difference<T>,
   local: readonly L[],
@@ -94,19 +95,19 @@ export interface AclReplicationDependencies extends PrimaryDependencies {
 const idOf = ({ ID }: { readonly ID: string }) => ID
 const accessorOf = ({ AccessorID }: { readonly AccessorID: string }) => AccessorID
 
-/** Follows the primary's policies. */
+/** The replicated type for ACL policies. */
 export function replicatedPolicies(dependencies: AclReplicationDependencies): ReplicatedType<ACLPolicyListStub> {
   const local = () => dependencies.state.read((tx) => tx.aclPolicies.all()).value
   return replicatedLinks('acl-policies', { list: listPolicies, local, isSame: samePolicy }, dependencies)
 }
 
-/** Follows the primary's roles. */
+/** The replicated type for ACL roles. */
 export function replicatedRoles(dependencies: AclReplicationDependencies): ReplicatedType<ACLRole> {
   const local = () => dependencies.state.read((tx) => tx.aclRoles.all()).value
   return replicatedLinks('acl-roles', { list: listRoles, local, isSame: sameRole }, dependencies)
 }
 
-/** One kind of what tokens link to. */
+/** Policies or roles: the object types that tokens link to. */
 interface LinkedType<T> {
   readonly list: (primary: PrimaryDependencies, minIndex: number, round: Round) => Promise<Listed<T>>
   readonly local: () => readonly T[]
@@ -130,7 +131,7 @@ function replicatedLinks<T extends Hashed & { readonly ID: string }>(
   }
 }
 
-/** Follows the primary's global tokens, or the one of them that is copied always: `name` says which. */
+/** The replicated type for all global tokens, or for just the anonymous token, which is always replicated. */
 export function replicatedTokens(
   name: 'acl-tokens' | 'acl-anonymous',
   source: TokenSource,
@@ -148,10 +149,11 @@ export function replicatedTokens(
 }
 
 /**
- * The anonymous token alone, for where token replication is off. Other global tokens are deleted then: left from earlier
- * replication, or made here, they would never be revoked. The primary is asked about such tokens instead.
+ * A token source with only the anonymous token, used when token replication is disabled. Other global tokens are then
+ * deleted, because leftovers from earlier replication or locally created ones would never be revoked. Such tokens are
+ * resolved in the primary instead.
  *
- * @param asking - as for all else, but without a token: anyone may read this one
+ * @param asking - builds the query options, without a token: anyone may read the anonymous token
  */
 export function anonymousToken(
   endpoints: Endpoints,
@@ -175,7 +177,7 @@ export function anonymousToken(
   }
 }
 
-/** What `/v1/acl/replication` says of the replicators, by their names. */
+/** Builds the `/v1/acl/replication` response from the replicators' statuses, keyed by name. */
 export function aclReplicationStatus(
   primary: string,
   replicators: ReadonlyMap<string, ReplicationStatus>,
@@ -200,7 +202,7 @@ export function aclReplicationStatus(
   })
 }
 
-/** Returns a time as text in UTC, rounded to seconds. */
+/** Formats a time in UTC, rounded to seconds. */
 function toSecond(wallMs: number): string {
   return wallMs === 0 ? ZERO_TIME : new Date(Math.round(wallMs / 1000) * 1000).toISOString().replace('.000Z', 'Z')
 }

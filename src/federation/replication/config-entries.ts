@@ -1,9 +1,9 @@
 /**
- * Config entries: written in the primary alone, copied by every secondary.
+ * Config entry replication: entries are written only in the primary and replicated by every secondary.
  *
- * Compared by kind and name. The primary's index says which may have changed since the last round, hashes whether one
- * did; a hash of 0 is unknown, and then the entry is copied. What is exported to peers belongs to its datacenter and is
- * not copied.
+ * Entries are matched by kind and name. The primary's index shows which may have changed since the last round, and the
+ * hash shows whether they did; a hash of 0 means unknown and forces a write. `exported-services` entries are local to
+ * their datacenter and are not replicated.
  *
  * Source: docs/protocol/rpc.md §11.
  */
@@ -14,14 +14,14 @@ import type { State } from '#state'
 import { changes, writeCopies } from './replicated-writes.ts'
 import { type Difference, type ReplicatedType, textIn } from './replication.ts'
 
-/** Entries per transaction; each takes a few of its keys. */
+/** Entries per transaction. Each entry uses a few of the transaction's keys. */
 export const ENTRIES_PER_COMMIT = 24
-/** Most intentions that change at one moment. */
+/** Maximum number of intention entries in one atomic change. */
 const INTENTIONS_AT_ONCE = 512
 
 const isCopied = ({ Kind }: ConfigEntry): boolean => Kind !== 'exported-services'
 
-/** "kind/name"; empty for a record that does not say both. */
+/** Returns "kind/name"; empty if the record lacks either. */
 function keyOf(entry: unknown): string {
   const kind = textIn(entry, 'Kind')
   const name = kind === 'mesh' ? kind : foldCase(textIn(entry, 'Name'))
@@ -29,8 +29,8 @@ function keyOf(entry: unknown): string {
 }
 
 /**
- * Hashes may be numbers or, above 2^53, bigints. Where they are equal, the copy may still lack what an earlier release of this server
- * did not know.
+ * Hashes are numbers or, above 2^53, bigints. Even with equal hashes, the replica may lack fields that an earlier
+ * release of this server did not support.
  */
 function isSame(ours: ConfigEntry, theirs: ConfigEntry): boolean {
   const said = (entry: ConfigEntry) => ({ ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 })
@@ -39,9 +39,9 @@ function isSame(ours: ConfigEntry, theirs: ConfigEntry): boolean {
 }
 
 /**
- * Compares config entries by kind, name and hash, and returns what to delete and what to copy.
+ * Diffs config entries by kind, name and hash, and returns the deletions and upserts.
  *
- * @param lastIndex - the primary's index of the last round; entries that are not newer are as they were copied
+ * @param lastIndex - the primary's index at the last round; entries that are not newer are assumed unchanged
  */
 export function compareConfigEntries(
   local: readonly ConfigEntry[],
@@ -60,7 +60,7 @@ export function compareConfigEntries(
   }
 }
 
-/** The replicated type of the secondaries. `list` is the primary's ConfigEntry.ListAll, of all kinds we know. */
+/** The replicated type for config entries. `list` calls the primary's ConfigEntry.ListAll for all supported kinds. */
 export function replicatedConfigEntries(
   state: State,
   list: ReplicatedType<ConfigEntry>['list'],
@@ -77,7 +77,8 @@ export function replicatedConfigEntries(
       const put = (entries: readonly ConfigEntry[]) =>
         changes(entries, (tx, entry) => tx.putConfigEntry({ ...entry, CreateIndex: 0, ModifyIndex: 0 }))
       const [coming, going] = [byIntention(upserts), byIntention(deletions)]
-      // What one intention denied may be denied by another one now: there is no moment without both.
+      // Commit intentions atomically: a deny may have moved from one entry to another, and must never be absent from
+      // both.
       const intentions = [...put(coming.intentions.sort(wildcardLast)), ...removed(going.intentions)]
       const all = [...put(coming.others), ...intentions, ...removed(going.others)]
       if (all.length <= ENTRIES_PER_COMMIT) return writeCopies(state, all, ENTRIES_PER_COMMIT, round)
@@ -93,7 +94,7 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
   return { intentions: entries.filter(isIntention), others: entries.filter((entry) => !isIntention(entry)) }
 }
 
-/** Where they are too many for one transaction, what is said of all services comes after its exceptions. */
+/** If the intentions exceed one transaction, the wildcard entry is written after its exceptions. */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
   return Number(configEntryName(one) === '*') - Number(configEntryName(other) === '*')
 }

@@ -1,5 +1,5 @@
 /**
- * For tests: a primary, and a secondary that copies it, without the rest of a federation.
+ * Test fixture: a primary and a replicating secondary, without the rest of a federation.
  */
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import type { AclPort } from '#endpoints'
@@ -13,13 +13,13 @@ import {
 import { PrimaryIdentity } from './primary-identity.ts'
 import { Replicators, type ReplicatorsDependencies } from './replicators.ts'
 
-/** What all parts of such a test work with. */
+/** Dependencies shared by all components in these tests. */
 export const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
 type CopyingParts = Pick<ReplicatorsDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
   Partial<Pick<ReplicatorsDependencies, 'locator'>>
 
-/** Makes what copies into a datacenter; it begins with start(). */
+/** Creates the replicators for a datacenter; call start() to run them. */
 export const copiesInto = (state: State, parts: CopyingParts, primary = 'dc1'): Replicators =>
   new Replicators(primary, {
     locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
@@ -29,7 +29,7 @@ export const copiesInto = (state: State, parts: CopyingParts, primary = 'dc1'): 
     identity: new PrimaryIdentity(primary, { ...parts, state }),
   })
 
-/** Access control where the secondary copies tokens, with this one. */
+/** ACL settings for a secondary that replicates tokens with the given replication token. */
 export const copyingTokens = (replicationToken: string): Partial<AclPort> => ({
   enabled: true,
   defaultPolicy: 'deny',
@@ -41,14 +41,14 @@ export interface CopyingPair {
   readonly both: Federation
   readonly dc1: Datacenter
   readonly dc2: Datacenter
-  /** Copies the primary into the other one; begins with start(). */
+  /** Replicates the primary to the other datacenter; call start() to run it. */
   readonly copies: Replicators
-  /** What the secondary knows of the primary. */
+  /** The secondary's record of its primary. */
   readonly identity: PrimaryIdentity
   close(): Promise<void>
 }
 
-/** Makes dc1 and dc2, of which one copies the other. */
+/** Creates dc1 and dc2, one of which replicates the other. */
 export async function copyingPair(
   options: FederationOptions = {},
   primary: 'dc1' | 'dc2' = 'dc1',

@@ -1,5 +1,5 @@
 /**
- * The state of replication and its problems, for the federation's status.
+ * Replication status and problems for the federation status report.
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
@@ -22,7 +22,7 @@ const FAILING_AFTER_MS = 3_000
 
 export interface CopyingDependencies {
   readonly state: State
-  /** Returns the status of each type that this secondary copies; there is none in the primary. */
+  /** Returns the status of each replicated type; empty in the primary. */
   readonly replication: () => Readonly<Record<string, ReplicationStatus>>
   readonly identity: Pick<PrimaryIdentity, 'stranger'>
   readonly clock: Clock
@@ -39,7 +39,7 @@ export class CopyingProblems {
     this.#startedWallMs = dependencies.clock.wallMs()
   }
 
-  /** @param isReached - whether the primary answers */
+  /** @param isReached - whether the primary is reachable */
   status(isReached: boolean): Readonly<Record<string, ReplicationTypeStatus>> {
     const now = this.#dependencies.clock.wallMs()
     const types = Object.entries(this.#dependencies.replication()).map(([name, type]) => {
@@ -58,21 +58,25 @@ export class CopyingProblems {
     return Object.fromEntries(types)
   }
 
-  /** Says in a few words why nothing is copied though the primary answers; undefined where that is not so. */
+  /** Briefly explains why replication is stalled although the primary is reachable; undefined if it is not stalled. */
   inShort(): string | undefined {
     const { primaryDatacenter } = this.#options
     const { stranger } = this.#dependencies.identity
-    if (stranger && !wasCopied(stranger)) return `primary "${primaryDatacenter}" not copied yet, for what was made here`
+    if (stranger && !wasCopied(stranger))
+      return `replication from primary "${primaryDatacenter}" has not started, because it would delete local data`
     if (stranger) {
-      const by = hasBegunAnew(stranger) ? 'one with other data' : 'another cluster'
+      const by = hasBegunAnew(stranger) ? 'a cluster with different data' : 'another cluster'
       return `primary "${primaryDatacenter}" replaced by ${by}, seen ${stranger.OfferedAt}`
     }
     const failing = Object.keys(this.#failing())
     if (failing.length === 0) return undefined
-    return `primary "${primaryDatacenter}" answers, but is not copied: ${failing.join(', ')}`
+    return `primary "${primaryDatacenter}" is reachable, but replication is failing: ${failing.join(', ')}`
   }
 
-  /** The problems of replication itself. @param isReached - whether the primary answers; else failures are expected */
+  /**
+   * Lists the problems of replication itself.
+   * @param isReached - whether the primary is reachable; if not, failures are expected and not listed
+   */
   list(isReached: boolean): readonly FederationProblem[] {
     const { stranger } = this.#dependencies.identity
     const failing = stranger || !isReached ? {} : this.#failing()
@@ -86,13 +90,13 @@ export class CopyingProblems {
     ]
   }
 
-  /** Why nothing is copied until somebody decides. */
+  /** Explains why replication is paused until an operator decides. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
     if (wasCopied(stranger)) return diagnoseReplaced(stranger, this.#options)
     return diagnoseOwnData(stranger, amountOf(this.#dependencies.state.read(ownData).value), this.#options)
   }
 
-  /** Maps each type that is not copied to the reason. */
+  /** Maps each failing type to its last error. */
   #failing(): Readonly<Record<string, string>> {
     const now = this.#dependencies.clock.wallMs()
     const failing = Object.entries(this.#dependencies.replication()).filter(

@@ -1,9 +1,9 @@
 /**
- * The term in which this server copies the primary. Who begins one notes that in the store, before anything is asked or compared;
- * each copy is written on the condition that nobody has begun since.
+ * Fencing for replication. A server records the start of its replication term in the store before it reads or compares
+ * anything, and every write is conditional on no newer term having started.
  *
- * So a server that leads no more, and does not know it yet, cannot write what it was told before: that may have been deleted since,
- * in the primary and here.
+ * So a deposed leader that has not noticed yet cannot write stale data, which may since have been deleted both in the
+ * primary and locally.
  */
 import type { State } from '#state'
 
@@ -16,7 +16,10 @@ export class CopyingTerm {
     this.#state = state
   }
 
-  /** Begins a term, unless one has begun. @returns what copyingSince() is while it lasts */
+  /**
+   * Begins a term unless one is active.
+   * @returns the value of copyingSince() during this term
+   */
   begin(): Promise<number> {
     this.#begun ??= this.#begin()
     return this.#begun
@@ -32,9 +35,12 @@ export class CopyingTerm {
     }
   }
 
-  /** Has the next call of begin() begin a new one. @param since - the term that has ended, if it is known */
+  /**
+   * Makes the next begin() start a new term.
+   * @param since - the term that has ended, if known
+   */
   end(since?: number): void {
-    // Others that copied in the same term may have begun the next one already.
+    // Another replicator from the same term may already have begun the next one.
     if (since === undefined || since === this.#since) this.#begun = undefined
   }
 }

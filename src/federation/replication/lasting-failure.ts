@@ -1,6 +1,6 @@
 /**
- * When a failure that is tried again is worth a warning: once it has lasted. The first attempts of a server that starts fail
- * until the gateways on the way are up, and a warning at every start is one that nobody reads.
+ * Logs a retried failure as a warning only once it has persisted. A starting server's first attempts fail until the
+ * gateways are up, and a warning at every start would be ignored.
  */
 import type { Clock } from '#base'
 
@@ -9,7 +9,7 @@ export const UNSEEN_MS = 10_000
 
 export class LastingFailure {
   readonly #clock: Pick<Clock, 'nowMs'>
-  /** When the first attempt failed since the last success, monotonic. */
+  /** Time of the first failure since the last success, on the monotonic clock. */
   #sinceMs: number | undefined
   #isTold = false
 
@@ -17,7 +17,10 @@ export class LastingFailure {
     this.#clock = clock
   }
 
-  /** Notes a failure. @returns how to log it: as a warning once, when the failure lasts */
+  /**
+   * Records a failure.
+   * @returns the log level: `warn` exactly once when the failure persists, otherwise `debug`
+   */
   failed(): 'debug' | 'warn' {
     const nowMs = this.#clock.nowMs()
     this.#sinceMs ??= nowMs

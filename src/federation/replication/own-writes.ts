@@ -1,16 +1,16 @@
 /**
- * A write to the primary through a secondary is answered once the secondary has its copy, for scripts that create a policy and
- * read it next.
+ * Read-your-writes in a secondary: the response to a write forwarded to the primary is delayed until the write has been
+ * replicated back, for scripts that create a policy and read it immediately.
  *
- * The leader is asked for a replication round that begins after the write. The wait is short; when it runs out, the write has
- * succeeded all the same.
+ * The leader is asked to run a replication round that starts after the write. The wait is short, and the write still
+ * succeeds if it times out.
  */
 import { type Clock, type Logger, messageOf, sleep } from '#base'
 import { bool, string, struct } from '#codec'
 import type { CallOperation, Endpoints } from '#endpoints'
 import type { State } from '#state'
 
-/** The longest time that an answer waits for the copy of what was written. */
+/** Maximum time that a response waits for its write to be replicated. */
 export const COPY_WAIT_MS = 3_000
 
 /** The replicated type that each operation changes. */
@@ -31,7 +31,10 @@ const SHOWN_BY: Readonly<Record<string, string>> = {
 const CopyNowRequest = struct('CopyNowRequest', { Type: string })
 type CopyNowRequest = ReturnType<typeof CopyNowRequest.of>
 
-/** Makes Hanse.CopyNow, which the leader answers; Consul has none. @param copyNow - whether a new round worked */
+/**
+ * Creates the Hanse.CopyNow operation, which the leader serves. Consul has no equivalent.
+ * @param copyNow - runs a new round and returns whether it succeeded
+ */
 export function copyNowOperation(copyNow: (type: string) => Promise<boolean>): CallOperation<CopyNowRequest, boolean> {
   return {
     name: 'Hanse.CopyNow',
@@ -41,7 +44,7 @@ export function copyNowOperation(copyNow: (type: string) => Promise<boolean>): C
     scope: 'here',
     onLeader: true,
     callers: (_, { datacenter }) => datacenter,
-    anyone: 'that what is new is copied, which happens by itself a moment later',
+    anyone: 'only triggers a replication round that would run a moment later anyway',
     run: (_, { Type }) => copyNow(Type),
   }
 }
@@ -54,7 +57,7 @@ export interface OwnWritesDependencies {
   readonly log: Logger
 }
 
-/** Waits until this server shows what a call has written in the primary, at most COPY_WAIT_MS. */
+/** Waits, for at most COPY_WAIT_MS, until a write made in the primary is visible on this server. */
 export async function untilCopied(method: string, dependencies: OwnWritesDependencies): Promise<void> {
   const Type = SHOWN_BY[method]
   if (Type === undefined) return
@@ -62,13 +65,13 @@ export async function untilCopied(method: string, dependencies: OwnWritesDepende
   const end = new AbortController()
   const copied = async () => {
     const worked = await endpoints.call(operation, { Type }, { internal: true, signal: end.signal })
-    // The leader may be another server: its writes must arrive here, too.
+    // The leader may be another server, so wait for its writes to arrive here.
     if (worked) await state.consistent()
   }
   const late = sleep(clock, COPY_WAIT_MS, end.signal).catch(() => {})
   const done = copied().catch((error: unknown) => {
-    log.debug('what was written in the primary may be copied later', { method, error: messageOf(error) })
+    log.debug('failed to wait for a write to be replicated', { method, error: messageOf(error) })
   })
   await Promise.race([done, late])
-  end.abort(new Error('nobody waits for the copy any more'))
+  end.abort(new Error('the wait for replication has ended'))
 }

@@ -1,8 +1,8 @@
 /**
- * Access control as the primary has it at one moment: policies, roles and global tokens.
+ * Reads the primary's ACL policies, roles and global tokens, and detects changes between the reads.
  *
- * They come in several answers. What is copied from different moments could give a token what it never had: a policy that allows
- * more by now, without the denial that the token got before.
+ * The data arrives in several responses. Mixing different points in time could give a token permissions that it never
+ * had, such as a newly widened policy without the deny rule that the token was given just before.
  */
 import { HIDDEN_SECRET } from '#acl'
 import {
@@ -23,7 +23,7 @@ import { acl, type Endpoints, readInParts } from '#endpoints'
 import { federationError } from '../errors.ts'
 import { type Listed, listed, type Round, textIn } from './replication.ts'
 
-/** What a list shows of a token. */
+/** The token fields in a list response. */
 export type ListedToken = Pick<
   ACLTokenListStub,
   | 'AccessorID'
@@ -38,16 +38,16 @@ export type ListedToken = Pick<
   | 'TemplatedPolicies'
 >
 
-/** How a secondary learns of the tokens that it copies. */
+/** The source of the tokens that a secondary replicates. */
 export interface TokenSource {
   list(minIndex: number, round: Round): Promise<Listed<ListedToken>>
-  /** Those that are there, with their secrets. */
+  /** Returns those of the tokens that exist, including their secrets. */
   read(accessors: readonly string[], round: Round): Promise<readonly ACLToken[]>
 }
 
 export interface PrimaryDependencies {
   readonly endpoints: Endpoints
-  /** How to ask the primary: where, with which token, waiting how long. */
+  /** Builds the options for a query to the primary: datacenter, token and wait time. */
   readonly asking: (minIndex: number) => Partial<QueryOptions> & { readonly Datacenter: string }
 }
 
@@ -69,7 +69,7 @@ export async function listRoles(
   return listed(reply, reply.Roles)
 }
 
-/** Policies with their rules, which lists do not have. */
+/** Reads policies including their rules, which lists omit. */
 export function readPolicies(
   { endpoints, asking }: PrimaryDependencies,
   ids: readonly string[],
@@ -92,7 +92,7 @@ export function readRoles(
   })
 }
 
-/** All global tokens. */
+/** A token source for all global tokens. */
 export function globalTokens({ endpoints, asking }: PrimaryDependencies): TokenSource {
   return {
     async list(minIndex, round) {
@@ -112,17 +112,20 @@ export function globalTokens({ endpoints, asking }: PrimaryDependencies): TokenS
   }
 }
 
-/** Objects that were asked for one by one after they were listed. */
+/** The result of reading listed objects in full. */
 export interface Details<T> {
-  /** Those that are as they were listed. */
+  /** Objects that are unchanged since they were listed. */
   readonly found: readonly T[]
-  /** The IDs of those that are not, because they were changed or deleted since. */
+  /** IDs of the objects that were changed or deleted since they were listed. */
   readonly overtaken: readonly string[]
-  /** All that are there, as they are by now. */
+  /** The current version of every object that still exists. */
   readonly latest: readonly T[]
 }
 
-/** Asks for what was listed, and sees whether it has changed since. @param id - the field that identifies it */
+/**
+ * Reads listed objects in full, and detects those that have changed since.
+ * @param id - the name of the ID field
+ */
 export async function detailsOf<L extends { readonly ModifyIndex: number }, T extends { readonly ModifyIndex: number }>(
   wanted: readonly L[],
   id: string,
@@ -138,7 +141,7 @@ export async function detailsOf<L extends { readonly ModifyIndex: number }, T ex
   const latest = left.size === 0 ? [] : await read([...left.keys()], { ...round, onUnreadable })
   const found = latest.filter((one) => left.get(textIn(one, id)) === one.ModifyIndex)
   for (const one of found) left.delete(textIn(one, id))
-  // What cannot be read here stays as it is; without a readable key it may be any of them.
+  // Undecodable records do not count as changed. One without a key could be any of them.
   const overtaken = unreadable.has('') ? [] : [...left.keys()].filter((key) => !unreadable.has(key))
   return { found, overtaken, latest }
 }

@@ -1,16 +1,18 @@
 /**
- * Whether the primary is still the one that this secondary copies.
+ * Verifies that the primary is still the same cluster that this secondary has been replicating.
  *
- * A primary that lost its data comes back under its old name, empty and with another root. Copying it would delete policies,
- * tokens and entries here, and replace every certificate. So the secondary remembers the primary's cluster ID, and in which data
- * set its data began, since settings can give an empty server the same ID. Snapshots keep both. Nothing is copied from another
- * primary until an operator accepts it (endpoints/operator/followed-primary.ts).
+ * A primary that has lost its data comes back under the same name, empty and with a new CA root. Replicating it would
+ * delete the local policies, tokens and config entries, and replace every certificate. So the secondary stores the
+ * primary's cluster ID and the origin of its data set (configuration can give an empty server the same cluster ID).
+ * Snapshots preserve both. Nothing is replicated from a different primary until an operator accepts it
+ * (endpoints/operator/followed-primary.ts).
  *
- * The same holds for the first primary of a datacenter that has data of its own: copying would delete that data, and allow what
- * its intentions denied.
+ * The same applies to the first primary of a datacenter that already has its own data: replication would delete that
+ * data, and so allow traffic that its intentions denied.
  *
- * A datacenter that has its policies and roles beside their copies in one primary, and meets another, counts as having copied none.
- * Its tokens link to either, and only a decision sees to it that they keep their denials.
+ * If a datacenter still has its original policies and roles alongside their copies in one primary, and then sees a
+ * different primary, it is treated as never having replicated. Its tokens link to either version, and only an
+ * operator's decision ensures that they retain their deny rules.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { DCSpecificRequest, FollowedPrimary, KeptCopies, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
@@ -43,7 +45,7 @@ function isSame(one: PrimaryMarks, other: PrimaryMarks): boolean {
   return one.ClusterID === other.ClusterID && one.DataSet === other.DataSet && one.DataOrigin === other.DataOrigin
 }
 
-/** Remembers which primary is copied, and refuses another one. */
+/** Records which primary cluster is replicated, and rejects any other. */
 export class PrimaryIdentity {
   readonly #datacenter: string
   readonly #dependencies: PrimaryIdentityDependencies
@@ -53,34 +55,41 @@ export class PrimaryIdentity {
     this.#dependencies = dependencies
   }
 
-  /** The cluster with the primary's name that is not copied; undefined if there is none. */
+  /** A cluster with the primary's name that is waiting for an operator to accept it, if any. */
   get stranger(): FollowedPrimary | undefined {
     const known = this.#known()
     return known !== undefined && known.Offered !== '' ? known : undefined
   }
 
-  /** Asks the primary who it is. @throws PRIMARY_REPLACED, OWN_DATA, and what the call throws */
+  /**
+   * Fetches the primary's CA roots and verifies its identity.
+   * @throws PRIMARY_REPLACED, OWN_DATA, and RPC errors
+   */
   async confirm(endpoints: Endpoints, signal: AbortSignal): Promise<void> {
     const args = DCSpecificRequest.of({ Datacenter: this.#datacenter })
     await this.check(await endpoints.call(connectCa.roots, args, { signal, internal: true }))
   }
 
-  /** @param roots - that the primary has now @throws PRIMARY_REPLACED, OWN_DATA */
+  /**
+   * @param roots - the primary's current CA roots
+   * @throws PRIMARY_REPLACED, OWN_DATA
+   */
   async check(roots: PrimaryRoots): Promise<void> {
     const { state, log } = this.#dependencies
     const found = knownBy(roots)
     const known = this.#known()
     if (known === undefined || !wasCopied(known)) {
-      // Another server may have met another cluster, or somebody have decided, at the same time.
+      // Retry on conflict: another server may have seen a different cluster, or an operator may have decided
+      // concurrently.
       return (await this.#meet(found, known)) ? undefined : this.check(roots)
     }
     const isCopied = state.read((tx) => isCopiedPrimary(tx, known, roots)).value
-    // The noted copies are those in the offered primary, or in the followed one while none is offered.
+    // The recorded copies are in the offered primary or, while none is offered, in the followed one.
     const hasGotCopies =
       known.Offered === ''
         ? isCopied && mayBe(found, known.ClusterID, known.DataOrigin)
         : !isCopied && mayBe(found, known.Offered, known.OfferedDataOrigin)
-    // Nobody can decide for a primary without a cluster ID.
+    // An operator cannot accept a primary that has no cluster ID.
     if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => isBesideCopies(tx, known)).value) {
       await this.#write({ ...NONE_COPIED, ...this.#offerOf(found) }, known)
       return this.check(roots)
@@ -95,10 +104,10 @@ export class PrimaryIdentity {
     if (known.Offered === '' && isSame(now, known)) return
     if (!(await this.#write({ ...now, ...NOT_OFFERED }, known))) return this.check(roots)
     if (known.Offered === '') return
-    log.info('the primary is again the one that this datacenter copies', { cluster: found.ClusterID })
+    log.info('the original primary is back; replication resumes', { cluster: found.ClusterID })
   }
 
-  /** Notes which other primary there is, for somebody to decide. */
+  /** Records a different primary for an operator to accept. */
   async #offer(found: PrimaryMarks, known: FollowedPrimary | undefined): Promise<void> {
     const { ClusterID, DataSet, DataOrigin, Offered, OfferedDataOrigin } = known ?? FollowedPrimary.of()
     if (found.ClusterID === '' || mayBe(found, Offered, OfferedDataOrigin)) return
@@ -111,14 +120,16 @@ export class PrimaryIdentity {
   }
 
   /**
-   * Looks at the first primary that this datacenter has.
+   * Handles the first primary that this datacenter sees.
    *
-   * @returns false where something else was noted meanwhile @throws OWN_DATA where that would replace what was made here
+   * @returns false if the record was changed concurrently
+   * @throws OWN_DATA if replication would replace locally created data
    */
   async #meet(found: PrimaryMarks, known: FollowedPrimary | undefined): Promise<boolean> {
     const amount = this.#dependencies.state.read((tx) => amountAtStake(tx, this.#datacenter, found.ClusterID)).value
     if (amount === '') {
-      // A new primary has no authority yet, and one without connect never has. What is copied from either is not own data.
+      // A new primary has no CA yet, and one with connect disabled never does. Data replicated from either must not
+      // count as local.
       if (known?.Offered === '' && isSame(found, known)) return true
       return this.#write({ ...found, ...NOT_OFFERED }, known)
     }
@@ -127,8 +138,8 @@ export class PrimaryIdentity {
   }
 
   /**
-   * Records that this datacenter has no primary to copy, so that its data count as its own if it follows one again. Run by the
-   * leader of a primary.
+   * Records that this datacenter has no primary, so that its data counts as local if it becomes a secondary again. Run
+   * by a primary's leader.
    */
   async forget(): Promise<() => void> {
     const { state, log } = this.#dependencies
@@ -137,10 +148,10 @@ export class PrimaryIdentity {
       if (!state.read(isNoted).value) await state.write((tx) => void tx.putFollowedPrimary(FollowedPrimary.of()))
     }
     await note()
-    // A snapshot may be of the time when this datacenter was a secondary.
+    // A snapshot may date from when this datacenter was a secondary.
     return state.onRestored(() => {
       note().catch((error: unknown) => {
-        log.warn('it is not noted yet that this datacenter copies nobody', { error: messageOf(error) })
+        log.warn('failed to record that this datacenter has no primary', { error: messageOf(error) })
       })
     })
   }
@@ -150,12 +161,12 @@ export class PrimaryIdentity {
   }
 
   /**
-   * @param known - the record that the change is based on; a decision that was taken since is kept
-   * @returns whether the change was made
+   * @param known - the record that the change is based on; a newer decision is not overwritten
+   * @returns whether the change was written
    */
   async #write(change: Change, known: FollowedPrimary | undefined): Promise<boolean> {
-    // A cluster that was offered before may have got something then, and be back.
-    // What the followed one has got stays noted, since this is written before the first copying deletes the originals.
+    // A previously offered cluster may have received copies then, and may have come back. The record of the followed
+    // cluster's copies is retained, because this write happens before the first replication deletes the originals.
     const kept = change.Offered === '' ? known?.Copies : undefined
     const Copies = known?.Offered ? null : (kept ?? KeptCopies.of())
     const record = FollowedPrimary.of({ Datacenter: this.#datacenter, EndIsNoted: true, Copies, ...change })

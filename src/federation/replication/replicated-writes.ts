@@ -1,5 +1,6 @@
 /**
- * Writes copies in batches, down to single records where the store refuses some: a bad record keeps no other from being copied.
+ * Writes replicated records in batches. A batch that the store rejects is split down to single records, so that one bad
+ * record does not block the others.
  */
 import { codeOf, type ErrorCode } from '#base'
 import type { codecError } from '#codec'
@@ -8,7 +9,7 @@ import { storeError } from '#store'
 import { federationError } from '../errors.ts'
 import type { Copied, Round } from './replication.ts'
 
-/** Codes of errors that concern one record, and not the store. */
+/** Error codes caused by a single record rather than by the store. */
 const OF_THE_RECORD: ReadonlySet<string> = new Set<
   ErrorCode<typeof stateError | typeof storeError | typeof codecError>
 >([
@@ -21,17 +22,17 @@ const OF_THE_RECORD: ReadonlySet<string> = new Set<
   'TIME_TEXT',
 ])
 
-/** Changes in each transaction where larger ones do not get through, because other servers write all the time. */
+/** Fallback batch size when larger transactions keep conflicting with other servers' writes. */
 const FEW = 16
 
-/** One record that is written or deleted. */
+/** One record to write or delete. */
 export interface CopyChange {
-  /** As the primary has it, or, where it is deleted, as it was here. */
+  /** The primary's version, or the local version for a deletion. */
   readonly record: Copied
   readonly write: (tx: WriteTx) => void
 }
 
-/** Makes a change of each record. */
+/** Creates one change per record. */
 export function changes<T extends Copied>(
   records: readonly T[],
   write: (tx: WriteTx, record: T) => void,
@@ -40,11 +41,11 @@ export function changes<T extends Copied>(
 }
 
 /**
- * Makes changes in their order, so many in each transaction.
+ * Applies changes in order, `perCommit` per transaction. Records that the store rejects are passed to
+ * `round.onUnreadable`.
  *
- * @throws REPLICATED_ELSEWHERE where another server has begun to copy since the round began; PRIMARY_REPLACED where another
- *   primary has been noticed since; the reason of an aborted round, errors of the store itself. Records that it refuses go to
- *   `round.onUnreadable`
+ * @throws REPLICATED_ELSEWHERE if another server has taken over replication since the round began; PRIMARY_REPLACED if
+ *   a different primary has been detected since; the abort reason of the round; store errors
  */
 export async function writeCopies(
   state: State,
@@ -71,7 +72,10 @@ export async function writeCopies(
   }
 }
 
-/** While another primary waits for a decision, new tokens link to this datacenter's own policies, which a late round would delete. */
+/**
+ * While a different primary awaits a decision, new tokens link to this datacenter's own policies, which a late round
+ * would delete.
+ */
 function requireNoOtherPrimary(tx: WriteTx): void {
   const followed = tx.followedPrimary()
   if (!followed?.Offered) return

@@ -1,12 +1,13 @@
 /**
- * Replication: one loop by which a secondary copies each type of record from its primary.
+ * The replication loop with which a secondary replicates one type of record from its primary.
  *
- * A round asks for the primary's list (blocking until it changes), compares it with ours, confirms the primary's identity, then
- * deletes and writes. After an error the next round confirms that first, and compares everything. Records that cannot be read or
- * written are reported, and their old copies stay.
+ * Each round lists the primary's records with a blocking query, diffs them against the local ones, verifies the
+ * primary's identity, and then applies deletions and upserts. After an error, the next round verifies the identity
+ * first and does a full resync. Records that cannot be decoded or written are reported, and their old replicas are
+ * retained.
  *
- * Copies never go back to older data. A full comparison needs a list that the primary's store has confirmed, since a server that
- * is cut off from its store shows old data. And nothing is written once another server of this datacenter has begun to copy
+ * Replicas never regress to older data. A full resync uses a consistent read, because a server cut off from its store
+ * serves stale data. Nothing is written once another server in this datacenter has taken over replication
  * (copying-term.ts).
  *
  * Source: docs/protocol/rpc.md §11.
@@ -33,13 +34,13 @@ export interface Difference<T> {
 
 export interface Round {
   readonly signal: AbortSignal
-  /** Marks the server's own calls, which those of its clients cannot crowd out. */
+  /** Marks the calls as internal, so that client requests cannot starve them. */
   readonly internal: true
-  /** The term in which we copy: nothing is written in another one. */
+  /** The replication term; writes fail in any other term. */
   readonly since: number
-  /** Makes sure again that the primary is the one that we copy, for a type that asks it for more before it writes. */
+  /** Verifies the primary's identity again, for types that make further reads before they write. */
   readonly confirmPrimary: () => Promise<void>
-  /** Is called for each record that cannot be read or written here. */
+  /** Called for each record that cannot be decoded or written locally. */
   readonly onUnreadable: (record: unknown, error: unknown) => void
 }
 
@@ -47,66 +48,69 @@ export interface Copied {
   readonly ModifyIndex: number
 }
 
-/** What the primary has of one type, and as of when. */
+/** The primary's records of one type, and their index. */
 export interface Listed<T> {
   readonly index: number
   readonly items: readonly T[]
-  /** Whether the server that answered is in touch with its store. */
+  /** Whether the responding server is connected to its store. */
   readonly isCurrent: boolean
 }
 
-/** A server of the primary that has not heard from its store for longer may show old data. */
+/** A primary server that has not heard from its store for longer than this may serve stale data. */
 export const MAX_STALE_MS = 5_000
 const NS_PER_MS = 1e6
 
-/** Servers of Consul answer however old their data are, and only say how old. */
+/** Converts a list response. Consul servers respond however stale their data is, and only report its age. */
 export function listed<T>(reply: QueryMeta, items: readonly T[] | null): Listed<T> {
   const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_STALE_MS * NS_PER_MS
   return { index: reply.Index, items: items ?? [], isCurrent }
 }
 
-/** How one type of record is listed, compared and copied. */
+/** Defines how one type of record is listed, diffed and written. */
 export interface ReplicatedType<T extends Copied> {
   readonly name: string
-  /** The primary's list; waits until its index is above `minIndex`. For 0, the primary's store has to confirm it. */
+  /** Lists the primary's records, blocking until the index exceeds `minIndex`. With 0, it must be a consistent read. */
   list(minIndex: number, round: Round): Promise<Listed<T>>
   local(): readonly T[]
-  /** Where other rounds write copies of this type, too: resolves when all is written that may be older than a list that came now. */
+  /**
+   * For types that other replicators also write: resolves when all pending writes that may predate a list received now
+   * have finished.
+   */
   untilWritten?(signal: AbortSignal): Promise<void>
-  /** Returns the key of a record, also of one that could be read only in part. */
+  /** Returns a record's key, even if the record was only partly decoded. */
   keyOf(record: unknown): string
-  /** @param lastIndex - the index of the last round that worked, 0 for a full comparison */
+  /** @param lastIndex - the index of the last successful round; 0 for a full resync */
   compare(local: readonly T[], remote: readonly T[], lastIndex: number): Difference<T>
   apply(difference: Difference<T>, round: Round): Promise<void>
 }
 
-/** The text of a record's field; empty where it has none. */
+/** Returns a record's string field; empty if it is missing. */
 export function textIn(record: unknown, field: string): string {
   const value: unknown = typeof record === 'object' && record !== null ? Reflect.get(record, field) : undefined
   return typeof value === 'string' ? value : ''
 }
 
-/** How far the copying of one type has come, and what went wrong. */
+/** Replication progress and errors for one type. */
 export interface ReplicationStatus {
   readonly running: boolean
-  /** The primary's index up to which we hold everything. */
+  /** The primary's index up to which everything has been replicated. */
   readonly index: number
   readonly lastSuccessWallMs: number | undefined
   readonly lastErrorWallMs: number | undefined
   readonly lastError: string
-  /** Since when every round fails; undefined while copying works. */
+  /** When the current run of failures began; undefined while replication works. */
   readonly failingSinceWallMs: number | undefined
-  /** Records of the primary that cannot be read or written here, each with the reason. */
+  /** The primary's records that cannot be decoded or written locally, each with the reason. */
   readonly unreadable: readonly string[]
 }
 
-/** Least time between two rounds: a busy primary is asked at most five times a second for each type. */
+/** Minimum time between rounds, so that a busy primary is queried at most five times a second per type. */
 export const ROUND_INTERVAL_MS = 200
-/** Copies fall behind until the next attempt, so a primary that recovers is asked within seconds. */
+/** Short, because replicas are stale until the next attempt: a recovered primary is retried within seconds. */
 export const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
-/** Most unreadable records that are named; of the others only the number is. */
+/** Maximum number of unreadable records listed by name; the rest are only counted. */
 const MAX_NAMED = 8
-/** Most callers that wait for one round; others are answered at once. */
+/** Maximum number of callers waiting for one round; further calls return immediately. */
 const MAX_WAITING = 4_096
 
 export interface ReplicatorDependencies {
@@ -115,30 +119,36 @@ export interface ReplicatorDependencies {
   readonly log: Logger
   readonly metrics: Metrics
   /**
-   * Makes sure that the primary is the one that we copy, before anything of ours is changed for it.
+   * Verifies the primary's identity before any local data is changed.
    *
-   * @throws where it is another one, or does not say
+   * @throws if it is a different cluster, or does not identify itself
    */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
   readonly term: Pick<CopyingTerm, 'begin' | 'end'>
-  /** Is called after each round, with its error where it failed. */
+  /** Called after each round, with the error if the round failed. */
   readonly onRound: (error?: unknown) => void
 }
 
-/** Copies one type of record, round after round. */
+/** Replicates one type of record in a loop. */
 export class Replicator<T extends Copied> {
   readonly #type: ReplicatedType<T>
   readonly #dependencies: ReplicatorDependencies
   readonly #stop = new AbortController()
   #anew = new AbortController()
   readonly #pause: Pause
-  /** Those who wait for the next round, to be told whether it worked. */
+  /** Callbacks waiting for the result of the next round. */
   #waiting: ((worked: boolean) => void)[] = []
-  /** The primary has said who it is since it last failed to answer: after that, lists may be of an empty server. */
+  /**
+   * Whether the primary's identity has been verified since the last failure. After a failure, lists may come from an
+   * empty server.
+   */
   #isConfirmed = false
-  /** The current round only waits for a change in the primary, so it may be aborted. */
+  /** The current round is only waiting in a blocking query, so it can be aborted safely. */
   #isIdle = false
-  /** Maps the keys of records that could not be written here to the reason, until they are written or gone. */
+  /**
+   * Records that the store rejected, by key, with the reason. An entry is removed once the record is written or
+   * deleted.
+   */
   readonly #refused = new Map<string, string>()
   #status: ReplicationStatus = {
     running: false,
@@ -175,26 +185,29 @@ export class Replicator<T extends Copied> {
     this.#tellWaiting(this.#waiting.splice(0), false)
   }
 
-  /** Ends the wait after a failure: the primary has just become reachable. */
+  /** Cuts the retry backoff short, because the primary has just become reachable. */
   wake(): void {
     this.#pause.end()
   }
 
-  /** Compares everything again, as after a restore: the last round's writes may be gone. */
+  /** Forces a full resync, e.g. after a restore that may have undone the last round's writes. */
   again(): void {
-    this.#anew.abort(new Error('everything is compared anew'))
+    this.#anew.abort(new Error('a full resync was requested'))
     this.#pause.end()
   }
 
-  /** Copies all that the primary has at this moment. @returns whether that worked; false at once while replication fails */
+  /**
+   * Replicates everything that the primary has right now.
+   * @returns whether that succeeded; false immediately while replication is failing
+   */
   copyNow(): Promise<boolean> {
     const { running, failingSinceWallMs } = this.#status
     if (!running || failingSinceWallMs !== undefined || this.#waiting.length >= MAX_WAITING)
       return Promise.resolve(false)
     const { promise, resolve } = Promise.withResolvers<boolean>()
     this.#waiting.push(resolve)
-    // A round that writes is not aborted: many callers could keep all rounds from finishing.
-    if (this.#isIdle) this.#anew.abort(new Error('somebody waits for what is new'))
+    // Never abort a round that is writing, or a stream of callers could prevent all rounds from finishing.
+    if (this.#isIdle) this.#anew.abort(new Error('an immediate round was requested'))
     return promise
   }
 
@@ -257,7 +270,7 @@ export class Replicator<T extends Copied> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
-    // Before the list, too: the data of an empty server may be restored between its answers.
+    // Verify before the list too: an empty server's data may be restored between two responses.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {
@@ -265,14 +278,14 @@ export class Replicator<T extends Copied> {
       onUnreadable: (record, error) => unreadable.set(type.keyOf(record), messageOf(error)),
     })
     if (index <= lastIndex && !isCurrent) throw federationError('PRIMARY_SERVER_BEHIND', {})
-    // The server is behind others, or the store was restored: the store itself has to say which.
+    // Either this server lags behind the others or the store was restored. A consistent read settles which.
     if (index < lastIndex) {
       this.#isConfirmed = false
       return this.#round(0, signal)
     }
     await type.untilWritten?.(signal)
     const { deletions, upserts } = type.compare(type.local(), items, lastIndex)
-    // An unreadable record still exists in the primary; without a readable key it may be any of ours.
+    // An unreadable record still exists in the primary. One without a key could be any local record.
     const kept = unreadable.has('') ? [] : deletions.filter((record) => !unreadable.has(type.keyOf(record)))
     const changed = kept.length + upserts.length
     if (changed > 0) {
@@ -313,7 +326,7 @@ export class Replicator<T extends Copied> {
     metrics.gauge(`hanse.replication.unreadable`, all.length, { type: this.#type.name })
     const news = named.filter((each) => !before.includes(each))
     for (const record of news) {
-      log.error('a record of the primary cannot be copied, the others are', { type: this.#type.name, record })
+      log.error('failed to replicate a record; other records are unaffected', { type: this.#type.name, record })
     }
   }
 }

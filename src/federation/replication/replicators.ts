@@ -1,6 +1,6 @@
 /**
- * The replicators of a secondary, which its leader runs: for federation states, config entries and, where there is access
- * control, policies, roles and tokens. All use the replication token.
+ * The replicators that a secondary's leader runs: for federation states, config entries and, with ACLs enabled,
+ * policies, roles and tokens. All use the replication token.
  */
 import { type Clock, type Logger, type Metrics, messageOf, type Random } from '#base'
 import {
@@ -41,8 +41,8 @@ import { TokenAudit } from './token-audit.ts'
 
 const NS_PER_MS = 1e6
 /**
- * How long a request for the primary's list may block: so long replication may stand still if the server that was asked loses its
- * store meanwhile.
+ * Wait time of the blocking list query. Replication can stall for this long if the queried server loses its store
+ * meanwhile.
  */
 const LIST_WAIT_MS = 60_000
 
@@ -51,7 +51,7 @@ type RunningReplicator = Pick<Replicator<Copied>, 'name' | 'status' | 'stop' | '
 export interface ReplicatorsDependencies {
   readonly state: State
   readonly locator: Pick<GatewayLocator, 'replicationSucceeded' | 'replicationFailed'>
-  /** Throws where a server does not know federation states yet. */
+  /** Throws if any server does not support federation states. */
   readonly requireFederationStates: () => void
   readonly identity: PrimaryIdentity
   readonly clock: Clock
@@ -74,9 +74,9 @@ export class Replicators {
     this.#dependencies = dependencies
   }
 
-  /** @returns stops only what this call has started */
+  /** @returns a function that stops only what this call has started */
   start(endpoints: Endpoints): () => void {
-    // The server's previous term as leader may not have ended yet.
+    // The server's previous leadership term may not have been stopped yet.
     this.stop()
     const term = ++this.#term
     this.#startAll(endpoints)
@@ -113,7 +113,7 @@ export class Replicators {
       replicatedConfigEntries(state, async (minIndex, round) => {
         const args = ConfigEntryListAllRequest.of({ ...asking(minIndex), Kinds: CONFIG_ENTRY_KINDS })
         const reply = await endpoints.call(configEntry.listAll, args, round)
-        // What is left out would be taken for deleted.
+        // Records filtered out by ACLs would be mistaken for deleted ones.
         if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'config entries' })
         return listed(reply, reply.Entries)
       }),
@@ -144,13 +144,13 @@ export class Replicators {
     replicate(replicatedTokens(replicatesTokens ? 'acl-tokens' : 'acl-anonymous', tokens, dependencies), audit)
   }
 
-  /** Asks again at once when somebody has decided which primary is copied. */
+  /** Resyncs immediately when an operator accepts a primary. */
   #onFollowed(): () => void {
     let cancel = () => {}
     let offered: string | undefined
     const follow = () => {
       const { value, watch } = this.#dependencies.state.read((tx) => tx.followedPrimary()?.Offered)
-      // A list that was read before the decision lacks what was kept in the primary for it.
+      // A list read before the decision lacks the local data that the decision copied to the primary.
       if (value === '' && offered) this.again()
       offered = value
       cancel = watch.onFire(follow)
@@ -165,29 +165,32 @@ export class Replicators {
     for (const replicator of this.#replicators.splice(0)) replicator.stop()
   }
 
-  /** Asks again at once: what failed may work now. */
+  /** Retries failed replicators immediately. */
   wake(): void {
     for (const replicator of this.#replicators) replicator.wake()
   }
 
-  /** Compares everything again, after a restore or with another token, which may see more or less. */
+  /** Forces a full resync, after a restore or after a token change that may alter what is visible. */
   again(): void {
     this.#audit?.cancel()
     for (const replicator of this.#replicators) replicator.again()
   }
 
-  /** Copies all that the primary has of one type at this moment. @returns whether that worked */
+  /**
+   * Replicates everything of one type that the primary has right now.
+   * @returns whether that succeeded
+   */
   async copyNow(type: string): Promise<boolean> {
     return (await this.#replicators.find(({ name }) => name === type)?.copyNow()) ?? false
   }
 
-  /** Returns the status by type. Where another server copies, this is what it last told us. */
+  /** The status by type. On a follower, this is the status last fetched from the leader. */
   get status(): Readonly<Record<string, ReplicationStatus>> {
     if (this.#replicators.length === 0) return this.#told
     return Object.fromEntries(this.#replicators.map((each) => [each.name, each.status]))
   }
 
-  /** The status of replication, answered by the leader. Consul has none. */
+  /** The RPC operation with which the leader reports the replication status. Consul has no equivalent. */
   get operation(): CallOperation<ReplicationStatusRequest, ReplicationStatusReply> {
     return {
       name: 'Hanse.ReplicationStatus',
@@ -197,7 +200,7 @@ export class Replicators {
       scope: 'here',
       onLeader: true,
       callers: (_, { datacenter }) => datacenter,
-      anyone: 'how far copies are, without what is in them',
+      anyone: 'only reports replication progress, not the replicated data',
       run: async () => {
         const types = Object.entries(this.status).map(([name, type]) => [
           name,
@@ -216,7 +219,7 @@ export class Replicators {
     }
   }
 
-  /** Asks the leader for its status, unless this is it. Harmless where none answers. */
+  /** Fetches the status from the leader, unless this server is the leader. Failures are ignored. */
   async learn(endpoints: Endpoints): Promise<void> {
     if (this.#replicators.length > 0) return
     try {
@@ -236,7 +239,7 @@ export class Replicators {
         ]),
       )
     } catch (error) {
-      this.#dependencies.log.debug('the leader could not be asked how far replication has come', {
+      this.#dependencies.log.debug('failed to get the replication status from the leader', {
         error: messageOf(error),
       })
     }
@@ -263,7 +266,7 @@ export class Replicators {
       term,
       onRound: (error) => {
         if (error === undefined) locator.replicationSucceeded()
-        // A primary that refuses, or a token that is missing here, says nothing against the gateways on the way.
+        // A denial by the primary or a missing local token is not a gateway failure.
         else if (netError.is(error)) locator.replicationFailed()
         const { failingSinceWallMs } = replicator.status
         if (failingSinceWallMs !== undefined) audit?.replicationFailed(error, clock.wallMs() - failingSinceWallMs)
@@ -274,7 +277,10 @@ export class Replicators {
   }
 }
 
-/** The token that a secondary copies with. @throws REPLICATION_TOKEN_MISSING where nothing is shown without one */
+/**
+ * Returns the replication token.
+ * @throws REPLICATION_TOKEN_MISSING if none is set and the default policy is deny
+ */
 function replicationToken(acl: AclPort): string {
   const token = acl.replicationToken()
   if (token === '' && acl.enabled && acl.defaultPolicy === 'deny') {

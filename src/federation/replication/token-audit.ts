@@ -1,13 +1,14 @@
 /**
- * Revocation while ACL replication is broken and the primary is reachable.
+ * Token revocation while ACL replication is broken but the primary is reachable.
  *
- * Replication needs the replication token, so it cannot report that this very token was deleted, nor anything after that. But a
- * token may always read itself. The leader therefore reads each replicated token from the primary by its own secret, deletes those
- * that the primary does not know, and updates the others together with their policies and roles. The result is written to the store,
- * so it holds on every server, and also when the primary becomes unreachable later.
+ * Replication needs the replication token, so it cannot report the deletion of that token, nor anything after it. But a
+ * token may always read itself. The leader therefore reads each replicated token from the primary using its own secret,
+ * deletes those that the primary does not know, and updates the others together with their policies and roles. The
+ * result is written to the store, so it applies on every server, even if the primary becomes unreachable later.
  *
- * The audit changes nothing unless the primary is the one that the tokens were replicated from (primary-identity.ts). It never uses
- * one token's permissions to read other objects: intentions, and policies that only local tokens link to, wait for replication.
+ * The audit changes nothing unless the primary is the cluster that the tokens were replicated from
+ * (primary-identity.ts). It never uses one token's permissions to read other objects: intentions, and policies that
+ * only local tokens link to, wait for replication.
  */
 import { ANONYMOUS_ACCESSOR, aclError } from '#acl'
 import { type Clock, type Logger, messageOf } from '#base'
@@ -35,12 +36,14 @@ const BATCH_SIZE = 16
 const MIN_PAUSE_MS = 2_000
 /** Limits a secondary to 100 reads a second on average: secondaries share the replication token, so all audit at the same time. */
 const PAUSE_PER_READ_MS = 10
-/** Failures other than a denial start an audit only after this time: most are a leader election in the primary. */
+/**
+ * Failures other than a denial start an audit only after this time, since most are a leader election in the primary.
+ */
 const TRANSIENT_FAILURE_MS = 10_000
 /** How often tokens are read again because one of their policies or roles changed during the audit. */
 const MAX_REREADS = 4
 
-/** A token with its policies and roles, as the primary had them at one moment. */
+/** A consistent snapshot of a token with its policies and roles in the primary. */
 interface ExpandedToken {
   readonly token: ACLToken
   readonly policies: readonly ACLPolicy[]
@@ -55,7 +58,7 @@ export interface TokenAuditDependencies {
   readonly endpoints: Endpoints
   readonly copies: Pick<AccessControlCopies, 'inTurn'>
   readonly term: Pick<CopyingTerm, 'begin' | 'end'>
-  /** @throws where the primary is not the one that is replicated, or is unreachable */
+  /** @throws if the primary is not the replicated cluster, or is unreachable */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
   readonly clock: Clock
   readonly log: Logger
@@ -66,7 +69,7 @@ export class TokenAudit {
   readonly #dependencies: TokenAuditDependencies
   #running: AbortController | undefined
   #notBeforeMs = Number.NEGATIVE_INFINITY
-  /** The reads of the current audit. */
+  /** Number of reads in the current audit. */
   #reads = 0
 
   constructor(dependencies: TokenAuditDependencies) {
@@ -113,7 +116,7 @@ export class TokenAudit {
 
   async #audit(round: Round): Promise<void> {
     const { state, endpoints } = this.#dependencies
-    // First, because the requests carry secrets.
+    // Verify the primary first, because the requests carry secrets.
     await round.confirmPrimary()
     const held = heldTokens(state)
     if (!(await this.#wereReplicated(held, round))) return
@@ -121,7 +124,7 @@ export class TokenAudit {
     const isReplicationToken = ({ SecretID }: ACLToken) => Number(SecretID === replicationToken)
     const ordered = held.toSorted((one, other) => isReplicationToken(other) - isReplicationToken(one))
     let valid = await this.#deleteRevoked(ordered, round)
-    // A newer policy beside an older token could grant what the token never had in the primary.
+    // A newer policy combined with an older token could grant permissions that the token never had in the primary.
     for (let rereads = 0; rereads < MAX_REREADS; rereads++) {
       const outdated = withOutdatedLinks(valid)
       if (outdated.size === 0) break
@@ -135,8 +138,9 @@ export class TokenAudit {
   }
 
   /**
-   * Whether the tokens came from this primary: then the anonymous token is the primary's, too. They did not between
-   * `follow-primary` and the first replication, when the operator still needs a token to set the new replication token.
+   * Whether the tokens were replicated from this primary, based on whether the anonymous token matches. They were not
+   * between `follow-primary` and the first replication, when the operator still needs a token to set the new
+   * replication token.
    */
   async #wereReplicated(held: readonly ACLToken[], round: Round): Promise<boolean> {
     const ours = held.find(({ AccessorID }) => AccessorID === ANONYMOUS_ACCESSOR)
@@ -145,12 +149,12 @@ export class TokenAudit {
     return typeof theirs === 'object' && Date.parse(theirs.token.CreateTime) === Date.parse(ours.CreateTime)
   }
 
-  /** @returns the tokens that are still valid, as the primary has them */
+  /** @returns the primary's version of the tokens that are still valid */
   async #deleteRevoked(tokens: readonly ACLToken[], round: Round): Promise<ExpandedToken[]> {
     const { state, log } = this.#dependencies
     const valid: ExpandedToken[] = []
     const failures: unknown[] = []
-    // One token that the primary fails on must not keep the tokens after it valid.
+    // A failure for one token must not prevent the revocation of later ones.
     const skip = (error: unknown) => {
       if (round.signal.aborted || netError.is(error)) throw error
       failures.push(error)
@@ -173,7 +177,7 @@ export class TokenAudit {
       })
       await writeCopies(state, deletions, BATCH_SIZE, round)
       for (const { AccessorID: accessor } of revoked) {
-        log.info('deleted a token that the primary has revoked while ACL replication fails', { accessor })
+        log.info('deleted a token that the primary revoked while ACL replication is failing', { accessor })
       }
     }
     if (failures.length > 0) throw failures[0]

@@ -1,6 +1,6 @@
 /**
- * Makes the federation secret of a running primary from its files and its API. Only Consul's own API is used, so that a Consul
- * datacenter may be the primary.
+ * Builds the federation secret of a running primary from its files and its HTTP API. Only Consul-compatible routes are
+ * used, so the primary can be a Consul datacenter.
  */
 import { formatHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, type HttpClient, KEYRING, listOf, mapOf } from '#client'
@@ -14,19 +14,19 @@ const MESH_GATEWAYS = {
   kind: mapOf(listOf(CheckServiceNode)),
 } as const
 
-/** What the federation secret takes from files of the primary, as texts. */
+/** The parts of the federation secret that are read from the primary's files. */
 export interface SecretFiles {
   readonly caCert: string
   readonly caKey: string
-  /** The replication token, where there is access control. */
+  /** The replication token, if ACLs are enabled. */
   readonly replicationToken?: string
 }
 
 /**
- * Makes the federation secret from the files and from what the primary's API says.
+ * Builds the federation secret from the files and the primary's API.
  *
- * @param client - of a server in the primary datacenter
- * @throws SECRET_NOT_PRIMARY, SECRET_NO_GATEWAY; what the client throws
+ * @param client - client of a server in the primary datacenter
+ * @throws SECRET_NOT_PRIMARY, SECRET_NO_GATEWAY; the client's errors
  */
 export async function exportFederationSecret(client: HttpClient, files: SecretFiles): Promise<FederationSecret> {
   const self = await client.get(AGENT_SELF)
@@ -47,10 +47,10 @@ export async function exportFederationSecret(client: HttpClient, files: SecretFi
 }
 
 /**
- * The key that gossip is encrypted with now; undefined where it is not.
+ * Returns the primary gossip encryption key; undefined if gossip is not encrypted.
  *
- * @param self - what the agent says of itself, where it is known already
- * @throws what the client throws
+ * @param self - the `/v1/agent/self` response, if already fetched
+ * @throws the client's errors
  */
 export async function gossipKeyInUse(client: HttpClient, self?: AgentSelf): Promise<string | undefined> {
   const { Stats } = self ?? (await client.get(AGENT_SELF))

@@ -1,22 +1,22 @@
 /**
- * Whether the parts of a federation secret fit each other. Checked before a server starts with them: later all that shows is a
- * refused connection.
+ * Checks that the parts of a federation secret are valid and consistent. This runs before a server starts with them,
+ * because afterwards the only symptom is a refused connection.
  */
 import { messageOf, parseHostPort } from '#base'
 import { certificateFacts, certificatesFromPem, privateKeyFromPem } from '#codec'
 import { parseGossipKey } from '#gossip'
 import type { FederationSecret } from './secret.ts'
 
-/** One key of the secret that cannot be used, without its value. */
+/** An invalid key of the secret. Never contains the key's value. */
 export interface SecretFlaw {
   readonly key: string
   readonly reason: string
 }
 
 /**
- * Every flaw that the secret has by itself.
+ * Returns all problems that can be found in the secret alone.
  *
- * @param nowMs - the time that the CA's certificate has to be valid at
+ * @param nowMs - the time at which the CA certificate must be valid
  */
 export function secretFlaws(secret: FederationSecret, nowMs: number): readonly SecretFlaw[] {
   const flaws: SecretFlaw[] = []
@@ -35,8 +35,8 @@ function authorityFlaw(caCert: string, nowMs: number): string | undefined {
   try {
     for (const certificate of certificatesFromPem(caCert, 'caCert')) {
       const { isCa, notAfterMs } = certificateFacts(certificate)
-      if (!isCa) return 'it is not a certificate authority'
-      if (notAfterMs <= nowMs) return `it has expired at ${new Date(notAfterMs).toISOString()}`
+      if (!isCa) return 'it is not a CA certificate'
+      if (notAfterMs <= nowMs) return `it expired at ${new Date(notAfterMs).toISOString()}`
     }
     return undefined
   } catch (error) {
@@ -48,14 +48,14 @@ function keyFlaw({ caCert, caKey }: FederationSecret): string | undefined {
   try {
     const key = privateKeyFromPem(caKey, 'caKey')
     const [authority] = certificatesFromPem(caCert, 'caCert')
-    return authority?.checkPrivateKey(key) ? undefined : 'it is not the key of "caCert"'
+    return authority?.checkPrivateKey(key) ? undefined : 'it does not match "caCert"'
   } catch (error) {
     return messageOf(error)
   }
 }
 
 function gatewaysFlaw(gateways: readonly string[]): string | undefined {
-  if (gateways.length === 0) return 'it names no mesh gateway of the primary'
+  if (gateways.length === 0) return 'it lists no primary gateways'
   const wrong = gateways.find((address) => !parseHostPort(address))
   return wrong === undefined ? undefined : `"${wrong}" in "primary_gateways" is not host:port`
 }

@@ -1,8 +1,9 @@
 /**
- * The federation secret: all that a secondary needs of its primary, as the Kubernetes manifest that users pass on.
+ * Renders and parses the federation secret: a Kubernetes Secret manifest with everything that a secondary needs from
+ * its primary.
  *
- * `kubectl get secret consul-federation --output yaml` and `hanse federation secret` write the same thing. It holds the
- * CA's key, and with it the power to become a server of the federation; whoever writes it to a file makes that 0600.
+ * `kubectl get secret consul-federation --output yaml` and `hanse federation secret` produce the same format. It
+ * contains the CA key, which allows joining the federation as a server, so a file with it must have mode 0600.
  */
 import { parse, stringify } from 'yaml'
 import { messageOf } from '#base'
@@ -12,23 +13,25 @@ import { federationError } from '../errors.ts'
 export interface FederationSecret {
   readonly caCert: string
   readonly caKey: string
-  /** JSON for the configuration directory of a secondary: `primary_datacenter` and `primary_gateways`. */
+  /** JSON for a secondary's configuration directory: `primary_datacenter` and `primary_gateways`. */
   readonly serverConfig: { readonly primaryDatacenter: string; readonly primaryGateways: readonly string[] }
   /** Base64, absent when gossip is not encrypted. */
   readonly gossipEncryptionKey?: string
-  /** SecretID that a secondary copies policies, roles and tokens with; absent without access control. */
+  /** SecretID of the replication token; absent without ACLs. */
   readonly replicationToken?: string
 }
 
-/** Largest manifest that is read, as Kubernetes limits a Secret. */
+/** Maximum manifest size, the same as Kubernetes' limit for a Secret. */
 export const MAX_SECRET_BYTES = 1024 * 1024
 
-/** The label by which Secrets of a datacenter are found, to show or remove them; the controller's have it as well. */
+/** Label used to find a datacenter's Secrets when listing or deleting them. The controller sets it too. */
 const MANAGED_BY = { 'managed-by': 'consul-k8s' }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64')
 
-/** The manifest, with the key names of the reference: caCert, caKey, gossipEncryptionKey, replicationToken, serverConfigJSON. */
+/**
+ * Renders the manifest with Consul's key names: caCert, caKey, gossipEncryptionKey, replicationToken, serverConfigJSON.
+ */
 export function renderFederationSecret(
   secret: FederationSecret,
   name = 'consul-federation',
@@ -58,10 +61,10 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
 const BASE64 = /^[A-Za-z0-9+/\s]*={0,2}\s*$/
 
 /**
- * Reads a manifest (YAML or JSON).
+ * Parses a manifest (YAML or JSON).
  *
- * @param source - file name for messages
- * @throws SECRET_NOT_A_MANIFEST, SECRET_KEY_MISSING, SECRET_KEY_INVALID; never with a value of the secret in the text
+ * @param source - file name for error messages
+ * @throws SECRET_NOT_A_MANIFEST, SECRET_KEY_MISSING, SECRET_KEY_INVALID; the message never contains a secret value
  */
 export function parseFederationSecret(text: string, source: string): FederationSecret {
   if (Buffer.byteLength(text) > MAX_SECRET_BYTES) {
@@ -106,7 +109,7 @@ function parseYaml(text: string, source: string): unknown {
   try {
     return parse(text, { maxAliasCount: 0, logLevel: 'error' })
   } catch (error) {
-    // The parser quotes the line that it stumbled over, which may be a key: only the position is passed on.
+    // The parser's error quotes the offending line, which may be a key, so report only the position.
     const place = /at line \d+, column \d+/.exec(messageOf(error))?.[0] ?? 'not YAML'
     throw federationError('SECRET_NOT_A_MANIFEST', { source, reason: `syntax error ${place}` })
   }

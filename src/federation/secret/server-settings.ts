@@ -1,31 +1,31 @@
 /**
- * The settings that make a server one of a federation, in Consul's keys: what `hanse federation import` writes for a
- * secondary, and `hanse up` for every datacenter. Addresses, ports and directories of the machine are not among them.
+ * Generates the agent configuration that federates a server, using Consul's keys. `hanse federation import` writes it
+ * for a secondary, and `hanse up` for every datacenter. It contains no host-specific addresses, ports or directories.
  */
 
-/** Paths of the files that a server shows and checks certificates with. */
+/** Paths of a server's TLS files. */
 export interface ServerTlsFiles {
   readonly ca: string
   readonly cert: string
   readonly key: string
 }
 
-/** What one server has to know of its federation, before it is written in Consul's keys. */
+/** The inputs for a server's federation configuration. */
 export interface FederationSettings {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  /** The addresses of the primary's mesh gateways; there are none in the primary itself. */
+  /** The addresses of the primary's mesh gateways; empty in the primary itself. */
   readonly primaryGateways: readonly string[]
-  /** Base64; undefined where gossip is not encrypted. */
+  /** Base64; undefined if gossip is not encrypted. */
   readonly gossipKey: string | undefined
-  /** Whether there is access control. */
+  /** Whether ACLs are enabled. */
   readonly acls: boolean
-  /** What a secondary copies policies, roles and tokens with. */
+  /** The token with which a secondary replicates policies, roles and tokens. */
   readonly replicationToken: string | undefined
   readonly tls: ServerTlsFiles
 }
 
-/** Part of a configuration file. It holds secrets: whoever writes it makes the file 0600. */
+/** Returns a configuration file fragment. It contains secrets, so the file must have mode 0600. */
 export function federationSettings(settings: FederationSettings): Readonly<Record<string, unknown>> {
   const { datacenter, primaryDatacenter, primaryGateways, gossipKey, acls, tls } = settings
   return {

@@ -1,18 +1,18 @@
 /**
- * When this datacenter's certificates end, as its status tells it, and what to do about those that end soon.
+ * Certificate expiry for the federation status, with advice for certificates that expire soon.
  *
- * Pure: where the certificates come from is the agent's business.
+ * No I/O: the agent supplies the certificates.
  */
 import type { CertificateExpiry, CertificateKind } from '#ca'
 import type { DiagnosisContext } from './problem-texts.ts'
 import type { CertificateStatus, FederationProblem } from './status.ts'
 
-/** Most certificates that one problem names. */
+/** Maximum number of certificates named in one problem. */
 const MAX_NAMES = 3
 
 const stamp = (wallMs: number): string => new Date(wallMs).toISOString()
 
-/** Returns when a certificate ends, in the form that the status shows. */
+/** Converts a certificate's expiry to the status format. */
 export function certificateStatus(expiry: CertificateExpiry): CertificateStatus {
   return {
     Kind: expiry.kind,
@@ -31,45 +31,44 @@ interface Advice {
   hint(context: DiagnosisContext): string
 }
 
-/** A cross-signed root has none: it only has to last until every certificate is of the new root. */
+/** A cross-signed root needs no advice: it only has to last until all certificates are issued by the new root. */
 const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   root: {
-    title: 'Root certificate of the mesh',
+    title: 'Mesh root certificate',
     hint: ({ primaryDatacenter }) =>
-      `make a new one in datacenter "${primaryDatacenter}", with another "PrivateKeyType" or "PrivateKeyBits": hanse connect ca set-config -config-file FILE`,
+      `rotate the root in datacenter "${primaryDatacenter}" by changing "PrivateKeyType" or "PrivateKeyBits": hanse connect ca set-config -config-file FILE`,
   },
   intermediate: {
-    title: 'Intermediate certificate of the mesh',
+    title: 'Mesh intermediate certificate',
     hint: ({ primaryDatacenter }) =>
-      `datacenter "${primaryDatacenter}" renews it when it is asked: see that it can be reached, and what the log says of it`,
+      `datacenter "${primaryDatacenter}" renews it on request: check that the datacenter is reachable, and check the log for errors`,
   },
   leaf: {
-    title: 'Certificate of a service',
-    hint: () =>
-      'it should have been renewed: see why not in the log of this agent ("a leaf certificate was not signed")',
+    title: 'Service certificate',
+    hint: () => "it should have been renewed: check this agent's log for leaf certificate signing errors",
   },
   server: {
     title: 'Server certificate (setting "cert_file")',
     hint: ({ datacenter }) =>
-      `make a new one, replace the files, then hanse reload: hanse tls cert create -server -dc ${datacenter} -node '*'`,
+      `create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc ${datacenter} -node '*'`,
   },
   https: {
-    title: 'Certificate of the HTTPS port (setting "tls.https.cert_file")',
+    title: 'HTTPS certificate (setting "tls.https.cert_file")',
     hint: ({ datacenter }) =>
-      `make a new one, replace the files, then hanse reload: hanse tls cert create -server -dc ${datacenter} -additional-dnsname NAME`,
+      `create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc ${datacenter} -additional-dnsname NAME`,
   },
   grpc: {
-    title: 'Certificate of the gRPC port (setting "tls.grpc.cert_file")',
+    title: 'gRPC certificate (setting "tls.grpc.cert_file")',
     hint: ({ datacenter }) =>
-      `make a new one, replace the files, then hanse reload: hanse tls cert create -server -dc ${datacenter}`,
+      `create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc ${datacenter}`,
   },
 }
 
 /**
- * One problem for each kind of certificate of which some end soon or have ended. Times are absolute, so that the same
- * problem has the same text each time.
+ * Returns one problem per certificate kind that has expired or expiring certificates. Times are absolute, so that a
+ * problem's text is stable.
  *
- * @param expiries - the nearest end first
+ * @param expiries - sorted by expiry, earliest first
  */
 export function certificateProblems(
   expiries: readonly CertificateExpiry[],
@@ -83,7 +82,10 @@ export function certificateProblems(
     const all = ending.filter((expiry) => expiry.kind === kind)
     const ends = all
       .slice(0, MAX_NAMES)
-      .map(({ name, notAfterMs, state }) => `"${name}" ${state === 'expired' ? 'ended' : 'ends'} ${stamp(notAfterMs)}`)
+      .map(
+        ({ name, notAfterMs, state }) =>
+          `"${name}" ${state === 'expired' ? 'expired' : 'expires'} ${stamp(notAfterMs)}`,
+      )
     const more = all.length > ends.length ? `, and ${all.length - ends.length} more` : ''
     return [
       {

@@ -1,8 +1,8 @@
 /**
- * What has changed in the federation between two looks at it, in words.
+ * Describes the changes between two snapshots of the federation status. No I/O.
  *
- * Each datacenter tells of its own end: the ways that begin there, its gateways and its certificates. Together that covers all.
- * Pure.
+ * Each datacenter reports only its own side: its outgoing links, its gateways and its certificates. Together the
+ * reports cover the whole federation.
  */
 import type { CertificateStatus, DatacenterStatus, FederationChange, FederationView } from './status.ts'
 
@@ -16,13 +16,13 @@ type ChangeCode =
   | 'CERTIFICATE_RENEWED'
   | 'ROOT_ROTATED'
 
-/** Most names that one change has. */
+/** Maximum number of names in one change. */
 const MAX_NAMES = 3
 
 /**
- * Lists the changes from one view to a later one, the newest last.
+ * Lists the changes between two views, oldest first.
  *
- * @param before - undefined at the first look: then only what is reached is new
+ * @param before - undefined for the first view, in which case only established links are reported
  * @param wallMs - the time of the later view
  */
 export function changesBetween(
@@ -53,18 +53,18 @@ export function changesBetween(
 type Make = (code: ChangeCode, message: string, at?: string) => FederationChange
 
 /**
- * Lists the links that broke or recovered. A datacenter that has never answered is no change: it is joining, or the
- * problems name it.
+ * Lists the links that broke or recovered. A datacenter that has never responded is skipped: it is still joining, or is
+ * reported as a problem.
  */
 function linkChanges(before: DatacenterStatus | undefined, after: DatacenterStatus, change: Make): FederationChange[] {
   const { Name, Local, Primary, RPC } = after
   if (Local || RPC.LastSuccessSeconds === null || RPC.Since === before?.RPC.Since) return []
   const name = `${Primary ? 'primary' : 'datacenter'} "${Name}"`
-  if (!RPC.OK) return [change('LINK_BROKEN', `The ${name} is not reached any more: ${RPC.LastError}`, RPC.Since)]
+  if (!RPC.OK) return [change('LINK_BROKEN', `The ${name} is no longer reachable: ${RPC.LastError}`, RPC.Since)]
   if (typeof before?.RPC.LastSuccessSeconds !== 'number') {
-    return [change('LINK_MADE', `The ${name} is reached`, RPC.Since)]
+    return [change('LINK_MADE', `The ${name} is reachable`, RPC.Since)]
   }
-  return [change('LINK_HEALED', `The ${name} is reached again`, RPC.Since)]
+  return [change('LINK_HEALED', `The ${name} is reachable again`, RPC.Since)]
 }
 
 function leftDatacenters(before: FederationView, after: FederationView, change: Make): FederationChange[] {
@@ -80,10 +80,10 @@ function gatelinkChanges(before: FederationView, after: FederationView, change: 
   return [
     ...old
       .filter((address) => !current.includes(address))
-      .map((address) => change('GATEWAY_GONE', `Mesh gateway ${address} is gone`)),
+      .map((address) => change('GATEWAY_GONE', `Mesh gateway ${address} was removed`)),
     ...current
       .filter((address) => !old.includes(address))
-      .map((address) => change('GATEWAY_CAME', `Mesh gateway ${address} is there`)),
+      .map((address) => change('GATEWAY_CAME', `Mesh gateway ${address} was added`)),
   ]
 }
 
@@ -98,10 +98,10 @@ function certificateChanges(before: FederationView, after: FederationView, chang
       return last !== undefined && last.NotAfter !== each.NotAfter
     })
     if (renewed.length === 0) return []
-    // All have the roots of the primary, so only the primary tells.
+    // All datacenters share the primary's roots, so only the primary reports a rotation.
     if (kind === 'root') {
       return after.Datacenter === after.PrimaryDatacenter
-        ? [change('ROOT_ROTATED', 'The mesh has another root certificate')]
+        ? [change('ROOT_ROTATED', 'The mesh root certificate was rotated')]
         : []
     }
     return [

@@ -1,5 +1,6 @@
 /**
- * Diagnostics: gathers what gossip, dialing and replication know into one status, and says once in the log what is wrong.
+ * Federation diagnostics: combines the state of gossip, dialing and replication into one status, and logs each problem
+ * without repeating it.
  */
 import { type Clock, formatHostPort, type Logger, type Metrics } from '#base'
 import type { CertificateExpiry } from '#ca'
@@ -21,24 +22,27 @@ import {
 import { sidecarProblems } from './sidecars.ts'
 import type { DatacenterState, DatacenterStatus, FederationProblem, FederationView, GatewayStatus } from './status.ts'
 
-/** A mismatch that gossip has not seen again for this long is over. Gossip tells of the same one once an interval. */
+/**
+ * A mismatch is considered resolved if gossip has not reported it again for this long. Gossip reports each one once per
+ * interval.
+ */
 export const MISMATCH_MEMORY_MS = 2.5 * MISMATCH_INTERVAL_MS
-/** Different mismatches that are remembered at a time. */
+/** Maximum number of distinct mismatches tracked. */
 const MAX_MISMATCHES = 64
 /** A problem is logged again after this long. */
 const LOG_AGAIN_MS = 300_000
-/** Shorter outages are not logged: gateways that are just starting cause them. */
+/** Shorter outages are not logged, because starting gateways cause them. */
 const LOG_AFTER_MS = 3_000
-/** How long a datacenter that joins the WAN pool may take until it answers: Consul looks for changes every 30 s. */
+/** Grace period for a datacenter that has just joined the WAN pool. Consul polls for changes every 30 s. */
 const JOINING_MS = 60_000
-/** Problems that a datacenter has until its gateways are known, and know its servers. */
+/** Problems that are expected until a datacenter's gateways are known and have discovered its servers. */
 const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG', 'DATACENTER_SILENT'])
-/** How long a server with our datacenter's name may be in the WAN pool only. */
+/** How long a server with this datacenter's name may be in the WAN pool but not in the LAN pool. */
 const STRANGER_MS = 3_000
 
 export interface DiagnosticsOptions extends DiagnosisContext {
   readonly nodeName: string
-  /** Whether this datacenter has access control. */
+  /** Whether ACLs are enabled in this datacenter. */
   readonly acls: boolean
 }
 
@@ -48,9 +52,9 @@ export interface DiagnosticsDependencies extends CopyingDependencies {
   readonly router: WanRouter
   readonly locator: GatewayLocator
   readonly reachability: Reachability
-  /** Sorted by their end, the earliest first. */
+  /** Sorted by expiry, earliest first. */
   readonly certificates: () => readonly CertificateExpiry[]
-  /** Called with the view at each look. */
+  /** Called with the view after each check. */
   readonly onLook: (view: FederationView) => void
   readonly clock: Clock
   readonly log: Logger
@@ -120,7 +124,7 @@ export class Diagnostics {
     }
   }
 
-  /** Says why a secondary is degraded; undefined while it is not. */
+  /** Returns why a secondary is degraded; undefined if it is not. */
   degraded(): string | undefined {
     const { datacenter, primaryDatacenter } = this.#options
     if (datacenter === primaryDatacenter) return undefined
@@ -131,7 +135,7 @@ export class Diagnostics {
     return `primary "${primaryDatacenter}" unreachable since ${stamp(way.sinceWallMs)}`
   }
 
-  /** Gauges of what is wrong and who is reached; in a secondary also of how far its copies may be behind. */
+  /** Updates the gauges for problems and reachability and, in a secondary, for replication lag. */
   #measure(status: FederationView): void {
     const { metrics } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
@@ -175,7 +179,7 @@ export class Diagnostics {
     return [...problems.values()]
   }
 
-  /** A server that says it is of our datacenter, and is not in our LAN pool: another datacenter has our name. */
+  /** Detects a duplicate datacenter name: a WAN member claims to be in this datacenter but is not in the LAN pool. */
   #twin(): FederationProblem | undefined {
     const { datacenter } = this.#options
     const ours = new Set(this.#dependencies.lan.members().map((member) => member.tags.id))
@@ -186,15 +190,15 @@ export class Diagnostics {
     const nowMs = this.#dependencies.clock.nowMs()
     if (strangers.length === 0) this.#strangeSinceMs = undefined
     else this.#strangeSinceMs ??= nowMs
-    // A server of ours may come into the WAN pool a moment before it comes into the LAN pool here.
+    // A local server may join the WAN pool slightly before it appears in the LAN pool.
     if (this.#strangeSinceMs === undefined || nowMs - this.#strangeSinceMs < STRANGER_MS) return undefined
     const names = strangers
       .map((member) => `"${member.name}" at ${formatHostPort(member.address, member.port)}`)
       .join(', ')
     return {
       Code: 'DATACENTER_NAME_TAKEN',
-      Message: `Datacenter name (setting "datacenter"): two datacenters call themselves "${datacenter}": ${names} is not in our LAN pool`,
-      Hint: 'give each datacenter of the federation its own name',
+      Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenter}": ${names} is not in this datacenter's LAN pool`,
+      Hint: 'give each datacenter in the federation a unique name',
     }
   }
 
@@ -248,7 +252,7 @@ export class Diagnostics {
     return diagnoseDial(lastErrorCode, lastError, name, this.#options, through ? lastGateway : undefined)
   }
 
-  /** Our own are best known in the LAN pool, those of others in the WAN pool. */
+  /** Uses the LAN pool for local servers and the WAN pool for remote ones. */
   #deadServers(name: string): readonly FederationProblem[] {
     const { lan, wan } = this.#dependencies
     const members = (name === this.#options.datacenter ? lan : wan)?.members() ?? []
@@ -261,7 +265,7 @@ export class Diagnostics {
     return dead.length === 0 ? [] : [diagnoseServers(name, dead)]
   }
 
-  /** Servers say in their tags whether they have access control: all datacenters must, or none. */
+  /** Servers advertise in their tags whether ACLs are enabled, which must be the same in all datacenters. */
   #accessControl(name: string): readonly FederationProblem[] {
     const { acls } = this.#options
     const differs = (this.#dependencies.wan?.members() ?? []).some((member) => {
@@ -271,22 +275,19 @@ export class Diagnostics {
     return differs ? [diagnoseAccessControl(name, acls, this.#options)] : []
   }
 
-  /** A primary neither in the WAN pool nor dialled: nothing else explains it. */
+  /** Reports a primary that is not in the WAN pool and has never been dialed, which no other problem would explain. */
   #silent(name: string, known: boolean, dialled: boolean): readonly FederationProblem[] {
     if (known || dialled) return []
     return [
       {
         Code: 'DATACENTER_UNKNOWN',
         Message: `Datacenter "${name}": none of its servers is in the WAN pool`,
-        Hint: `see that "primary_gateways" names the mesh gateways of "${this.#options.primaryDatacenter}"`,
+        Hint: `check that "primary_gateways" lists the mesh gateways of "${this.#options.primaryDatacenter}"`,
       },
     ]
   }
 
-  /**
-   * Returns the status of a gateway. One of this datacenter is judged by itself, one of another by whether it leads to
-   * a server.
-   */
+  /** Returns a gateway's status. A local gateway only has to respond; a remote one must also route to a server. */
   #gateway(datacenter: string, gateway: Gateway): GatewayStatus {
     const { reachability } = this.#dependencies
     const address = formatHostPort(gateway.host, gateway.port)
@@ -308,7 +309,10 @@ export class Diagnostics {
     return clock.wallMs() - (reachability.path(datacenter)?.sinceWallMs ?? this.#startedWallMs)
   }
 
-  /** Whether a problem is one that passes by itself while a datacenter joins. The primary is there before all others. */
+  /**
+   * Whether a problem is expected to clear while a datacenter joins. This never applies to the primary, which exists
+   * first.
+   */
   #isJoining(datacenter: string, { Code }: FederationProblem): boolean {
     const hasAnswered = this.#dependencies.reachability.path(datacenter)?.lastSuccessMs !== undefined
     const mayJoin = datacenter !== this.#options.primaryDatacenter && !hasAnswered && JOINING_PROBLEMS.has(Code)

@@ -1,8 +1,8 @@
 /**
- * The history of the federation: recent changes, and the traffic that gateways report. In memory, and bounded.
+ * Bounded in-memory history of the federation: recent changes, and the traffic reported by gateways.
  *
- * Every server records changes, so that a new leader has a history, too. All servers show the leader's, to which the gateways
- * report, so all give the same answer.
+ * Every server records changes, so that a new leader has a history too. All servers return the leader's history, since
+ * gateways report to the leader, so their responses are identical.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { History as HistoryReply } from '#client'
@@ -12,7 +12,7 @@ import { GatewayTraffic, type TrafficDependencies } from '../gateways/gateway-tr
 import { changesBetween } from './changes.ts'
 import type { FederationChange, FederationView, History } from './status.ts'
 
-/** Most changes that are kept; renewed certificates are dropped first. */
+/** Maximum number of changes retained; certificate renewals are evicted first. */
 export const MAX_CHANGES = 200
 
 export class FederationHistory {
@@ -20,7 +20,7 @@ export class FederationHistory {
   readonly #clock: Clock
   readonly #log: Logger
   readonly #since: string
-  /** The newest last. */
+  /** Oldest first. */
   readonly #changes: FederationChange[] = []
   #last: FederationView | undefined
 
@@ -31,7 +31,7 @@ export class FederationHistory {
     this.#since = new Date(dependencies.clock.wallMs()).toISOString()
   }
 
-  /** Notes what has changed since the last look. */
+  /** Records the changes since the previous view. */
   look(view: FederationView): void {
     this.#changes.push(...changesBetween(this.#last, view, this.#clock.wallMs()))
     this.#last = view
@@ -42,12 +42,12 @@ export class FederationHistory {
     }
   }
 
-  /** What this server has gathered itself. */
+  /** The history that this server has recorded. */
   get own(): History {
     return { Traffic: this.traffic.status, Changes: this.#changes.toReversed(), ChangesSince: this.#since }
   }
 
-  /** The operation by which servers ask the leader for what it has gathered. Consul has none like it. */
+  /** The RPC operation with which servers fetch the leader's history. Consul has no equivalent. */
   get operation(): CallOperation<ReplicationStatusRequest, HistoryReply> {
     return {
       name: 'Hanse.History',
@@ -57,17 +57,17 @@ export class FederationHistory {
       scope: 'here',
       onLeader: true,
       callers: (_, { datacenter }) => datacenter,
-      anyone: 'what has changed, and how much traffic there is, for servers that tell it to who may know',
+      anyone: 'returns changes and traffic to other servers, which authorize their own clients',
       run: async () => this.own,
     }
   }
 
-  /** What the leader has gathered; where none answers, what this server has. */
+  /** Fetches the leader's history, falling back to this server's own. */
   async ask(endpoints: Endpoints): Promise<HistoryReply> {
     try {
       return await endpoints.call(this.operation, ReplicationStatusRequest.of(), { internal: true })
     } catch (error) {
-      this.#log.debug('the leader could not be asked for the history of the federation', { error: messageOf(error) })
+      this.#log.debug('failed to get the federation history from the leader', { error: messageOf(error) })
       return this.own
     }
   }

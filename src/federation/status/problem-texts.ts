@@ -1,7 +1,7 @@
 /**
- * From symptom to setting: what a gossip mismatch or a failed dial means, and what to change.
+ * Maps symptoms, such as a gossip mismatch or a failed dial, to their cause and the setting to change.
  *
- * Pure tables. The texts name the setting on both sides; values of keys never appear.
+ * No I/O. The messages name the setting on both sides and never contain key material.
  */
 import type { FollowedPrimary } from '#codec'
 import type { MismatchEvent } from '#gossip'
@@ -9,14 +9,14 @@ import { netError } from '#net'
 import { AS_OPERATOR, LOSING_TOKENS } from '../errors.ts'
 import type { FederationProblem } from './status.ts'
 
-/** The settings of this server that the advice names. */
+/** The local settings that the messages refer to. */
 export interface DiagnosisContext {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly domain: string
 }
 
-/** The datacenter of a WAN member's name, `<node>.<dc>`. */
+/** Extracts the datacenter from a WAN member name, `<node>.<dc>`. */
 function datacenterOf(node: string | undefined): string | undefined {
   const dot = node?.indexOf('.') ?? -1
   return node === undefined || dot < 0 ? undefined : node.slice(dot + 1)
@@ -30,7 +30,7 @@ function whom(event: MismatchEvent, context: DiagnosisContext): string {
   return other === undefined || other === context.datacenter ? `another datacenter${at}` : `datacenter "${other}"${at}`
 }
 
-/** What a mismatch that gossip saw means. */
+/** Explains a configuration mismatch that gossip detected. */
 export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
   const other = whom(event, context)
@@ -39,13 +39,13 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
       return {
         Code: 'GOSSIP_KEY_DIFFERS',
         Message: `Gossip encryption key (setting "encrypt"): ${own} and ${other} have different keys`,
-        Hint: `give ${context.datacenter === context.primaryDatacenter ? other : own} the key of the primary (gossipEncryptionKey in the federation secret) while its servers run: hanse keyring -install KEY, then hanse keyring -use KEY; "encrypt" is read only by a server that has no keys yet`,
+        Hint: `install the primary's key (gossipEncryptionKey in the federation secret) in ${context.datacenter === context.primaryDatacenter ? other : own} while its servers are running: hanse keyring -install KEY, then hanse keyring -use KEY; "encrypt" is only read by a server that has no keyring yet`,
       }
     case 'encryption-missing-here':
       return {
         Code: 'GOSSIP_KEY_MISSING_HERE',
         Message: `Gossip encryption key (setting "encrypt"): ${other} has one, ${own} has none`,
-        Hint: `set "encrypt" in ${own} to the key of the primary (gossipEncryptionKey in the federation secret), and restart its servers`,
+        Hint: `set "encrypt" in ${own} to the primary's key (gossipEncryptionKey in the federation secret), and restart its servers`,
       }
     case 'encryption-missing-there':
       return {
@@ -56,20 +56,20 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
     case 'datacenter-name':
       return {
         Code: 'DATACENTER_NAME_TAKEN',
-        Message: `Datacenter name (setting "datacenter"): two datacenters call themselves "${datacenterOf(event.node) ?? context.datacenter}": ${event.detail}`,
-        Hint: 'give each datacenter of the federation its own name',
+        Message: `Datacenter name (setting "datacenter"): two datacenters are named "${datacenterOf(event.node) ?? context.datacenter}": ${event.detail}`,
+        Hint: 'give each datacenter in the federation a unique name',
       }
     case 'wrong-datacenter':
       return {
         Code: 'LAN_WRONG_DATACENTER',
         Message: `LAN pool: ${event.detail}`,
-        Hint: 'a LAN pool is one datacenter: join other datacenters through their mesh gateways (primary_gateways)',
+        Hint: 'a LAN pool spans a single datacenter: join other datacenters through their mesh gateways (primary_gateways)',
       }
     case 'another-ca':
       return {
         Code: 'LAN_ANOTHER_CA',
         Message: `LAN pool: ${event.detail}`,
-        Hint: 'give all servers of a datacenter certificates of one CA (tls.internal_rpc.ca_file)',
+        Hint: 'issue the certificates of all servers in a datacenter from the same CA (tls.internal_rpc.ca_file)',
       }
     case 'not-a-server':
       return {
@@ -81,51 +81,59 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
       return {
         Code: 'ADDRESS_NOT_ALLOWED',
         Message: `Gossip: ${event.detail}`,
-        Hint: 'add its network to serf_lan_allowed_cidrs (LAN pool) or serf_wan_allowed_cidrs (WAN pool) if it belongs there',
+        Hint: 'if the node is legitimate, add its network to serf_lan_allowed_cidrs (LAN pool) or serf_wan_allowed_cidrs (WAN pool)',
       }
     case 'node-id':
       return {
         Code: 'NODE_ID_TAKEN',
         Message: `Node ID or node name (settings "node_id", "node_name"): ${event.detail}`,
-        Hint: 'give each node its own; a copied data directory carries the ID of the original',
+        Hint: 'give each node a unique ID and name; a copied data directory contains the ID of the original node',
       }
   }
 }
 
-/** What it means that only one of two datacenters has access control. @param here - whether it is ours that has it */
+/**
+ * Explains that only one of two datacenters has ACLs enabled.
+ * @param here - whether it is the local datacenter that has them
+ */
 export function diagnoseAccessControl(datacenter: string, here: boolean, context: DiagnosisContext): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
   const other = `datacenter "${datacenter}"`
   const [has, lacks] = here ? [own, other] : [other, own]
   return {
     Code: here ? 'ACL_MISSING_THERE' : 'ACL_MISSING_HERE',
-    Message: `Access control (setting "acl.enabled"): ${has} has it, ${lacks} has none: calls from ${lacks} carry no token and are refused in ${has}`,
-    Hint: `set "acl.enabled" in ${lacks}, with "acl.tokens.replication" in a secondary (replicationToken in the federation secret), or remove it in every datacenter`,
+    Message: `ACLs (setting "acl.enabled"): enabled in ${has} but not in ${lacks}: requests from ${lacks} carry no token and are denied in ${has}`,
+    Hint: `set "acl.enabled" in ${lacks}, plus "acl.tokens.replication" in a secondary (replicationToken in the federation secret), or disable ACLs in every datacenter`,
   }
 }
 
-/** Whether a primary that is not the one that was copied differs only by its data. One without an authority has no cluster ID. */
+/**
+ * Whether a replaced primary differs only in its data, not in its cluster ID. A primary without a CA has no cluster ID.
+ */
 export function hasBegunAnew({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
   return ClusterID === '' || ClusterID === Offered
 }
 
-/** The primary is not the one that was copied. */
+/** Explains that the primary is not the cluster that was replicated. */
 export function diagnoseReplaced(
   stranger: FollowedPrimary,
   { datacenter, primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
   const { ClusterID, Offered, OfferedAt } = stranger
   const [now, before] = hasBegunAnew(stranger)
-    ? [' with data that began anew', 'those before']
+    ? [' with a reinitialized data store', 'its previous data']
     : ['', `cluster "${ClusterID}"`]
   return {
     Code: 'PRIMARY_REPLACED',
-    Message: `Primary datacenter "${primaryDatacenter}": since ${OfferedAt} it is cluster "${Offered}"${now}; datacenter "${datacenter}" copied ${before}, keeps what it has, and copies nothing more`,
-    Hint: `restore the primary from its snapshot; or, to take the new one, whose data replace those here, while ${LOSING_TOKENS}: hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
+    Message: `Primary datacenter "${primaryDatacenter}" has been cluster "${Offered}"${now} since ${OfferedAt}; datacenter "${datacenter}" replicated ${before}, so it retains its data and has stopped replicating`,
+    Hint: `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${LOSING_TOKENS}): hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
   }
 }
 
-/** The first primary of a datacenter that has data of its own. @param amount - what these are, in words */
+/**
+ * Explains that replication has not started because the datacenter has its own data.
+ * @param amount - a description of that data
+ */
 export function diagnoseOwnData(
   { Offered }: FollowedPrimary,
   amount: string,
@@ -133,12 +141,15 @@ export function diagnoseOwnData(
 ): FederationProblem {
   return {
     Code: 'OWN_DATA',
-    Message: `Primary datacenter "${primaryDatacenter}" is not copied yet: that would delete what datacenter "${datacenter}" has made by itself: ${amount}`,
-    Hint: `to keep it, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to let it go, while ${LOSING_TOKENS}: hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
+    Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
+    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it (${LOSING_TOKENS}): hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
   }
 }
 
-/** What is not copied though the primary answers. @param reasons - the error of each type */
+/**
+ * Explains that replication is failing although the primary is reachable.
+ * @param reasons - the error of each replicated type
+ */
 export function diagnoseNotCopied(
   reasons: Readonly<Record<string, string>>,
   { datacenter, primaryDatacenter }: DiagnosisContext,
@@ -152,42 +163,42 @@ export function diagnoseNotCopied(
       ? ['ACLs (only global tokens are still checked against the primary, one by one)']
       : []),
   ]
-  const revocations = affected.length === 0 ? '' : `revocations do not arrive for ${affected.join(' and ')}, and `
+  const revocations = affected.length === 0 ? '' : `revocations of ${affected.join(' and ')} are not applied, and `
   return {
     Code: 'NOT_COPIED',
-    Message: `Copying from primary datacenter "${primaryDatacenter}": ${revocations}what changes there does not arrive in "${datacenter}": ${each.join('; ')}`,
+    Message: `Replication from primary datacenter "${primaryDatacenter}" is failing: ${revocations}changes do not reach "${datacenter}": ${each.join('; ')}`,
     Hint: /ACL not found|Permission denied|replication token/.test(each.join())
-      ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and may read all: hanse acl set-agent-token replication TOKEN`
-      : `see that the servers of "${primaryDatacenter}" work, and their logs`,
+      ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and can read everything: hanse acl set-agent-token replication TOKEN`
+      : `check the health and the logs of the servers in "${primaryDatacenter}"`,
   }
 }
 
-/** Records of the primary that we cannot read or write; what we had of them stays. */
+/** Explains that some of the primary's records cannot be decoded or written. Their old replicas are retained. */
 export function diagnoseUnreadable(
   records: readonly string[],
   { primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
   return {
     Code: 'RECORD_NOT_COPIED',
-    Message: `Records of primary datacenter "${primaryDatacenter}" that cannot be copied, while the others are: ${records.join('; ')}`,
-    Hint: `change them in "${primaryDatacenter}", or bring both datacenters to the same version`,
+    Message: `Some records of primary datacenter "${primaryDatacenter}" cannot be replicated (others are unaffected): ${records.join('; ')}`,
+    Hint: `change them in "${primaryDatacenter}", or upgrade both datacenters to the same version`,
   }
 }
 
-/** Dead servers of a datacenter of which others are alive. */
+/** Reports failed servers in a datacenter that still has live ones. */
 export function diagnoseServers(datacenter: string, dead: readonly string[]): FederationProblem {
   return {
     Code: 'SERVER_FAILED',
-    Message: `Servers of datacenter "${datacenter}": no sign of life from ${dead.join(', ')}`,
-    Hint: 'start what has stopped; one that is gone for good: hanse force-leave NAME, in its datacenter',
+    Message: `Failed servers in datacenter "${datacenter}": ${dead.join(', ')}`,
+    Hint: 'restart the failed servers; to remove one permanently, run in its datacenter: hanse force-leave NAME',
   }
 }
 
 /**
- * What a dial or a call to a datacenter's server that ended with `code` means.
+ * Explains a failed dial or call to a server in another datacenter.
  *
- * @param code - of #net's errors
- * @param through - our own mesh gateway, "host:port", where it had taken the connection: what failed is behind it
+ * @param code - a #net error code
+ * @param through - the local mesh gateway's "host:port" if it accepted the connection, so that the failure is beyond it
  */
 export function diagnoseDial(
   code: string,
@@ -202,8 +213,8 @@ export function diagnoseDial(
   if (through !== undefined && (known === 'DIAL_CLOSED' || known === 'DIAL_TIMEOUT')) {
     return {
       Code: 'DATACENTER_SILENT',
-      Message: `Mesh gateways and servers of ${other}: they do not answer behind our mesh gateway at "${through}": ${error}`,
-      Hint: `see that a mesh gateway and a server of "${datacenter}" run, and that the gateway's WAN address can be reached from here`,
+      Message: `Mesh gateways and servers of ${other}: no response through the local mesh gateway at "${through}": ${error}`,
+      Hint: `check that a mesh gateway and a server are running in "${datacenter}", and that the gateway's WAN address is reachable from here`,
     }
   }
   switch (known) {
@@ -212,26 +223,26 @@ export function diagnoseDial(
       return {
         Code: 'CA_DIFFERS',
         Message: `Certificate authority (setting "ca_file"): ${own} and ${other} do not trust the same CA: ${error}`,
-        Hint: 'make the certificates of every datacenter with the CA of the primary: caCert and caKey in the federation secret',
+        Hint: "issue the certificates of every datacenter from the primary's CA: caCert and caKey in the federation secret",
       }
     case 'DIAL_EXPIRED':
       return {
         Code: 'CERTIFICATE_EXPIRED',
         Message: `Server certificate (setting "cert_file") of ${other}: ${error}`,
-        Hint: `make ${other} a new one: hanse tls cert create -server -dc ${datacenter}`,
+        Hint: `create a new certificate for ${other}: hanse tls cert create -server -dc ${datacenter}`,
       }
     case 'DIAL_NAME_MISMATCH':
       return {
         Code: 'CERTIFICATE_NAME',
         Message: `Server certificate (setting "cert_file") of ${other}: ${error}`,
-        Hint: `it needs the names server.${datacenter}.${context.domain} and *.server.${datacenter}.${context.domain}: hanse tls cert create -server -dc ${datacenter} -node '*'`,
+        Hint: `the certificate needs the names server.${datacenter}.${context.domain} and *.server.${datacenter}.${context.domain}: hanse tls cert create -server -dc ${datacenter} -node '*'`,
       }
     case 'DIAL_REFUSED':
     case 'DIAL_TIMEOUT':
     case 'DIAL_UNREACHABLE':
       return {
         Code: 'GATEWAY_UNREACHABLE',
-        Message: `Mesh gateway on the way to ${other}: ${error}`,
+        Message: `Mesh gateway on the path to ${other}: ${error}`,
         Hint: gatewayHint(datacenter, context),
       }
     case 'DIAL_CLOSED':
@@ -239,26 +250,26 @@ export function diagnoseDial(
     case 'DIAL_TLS':
       return {
         Code: 'GATEWAY_WRONG',
-        Message: `Mesh gateway on the way to ${other}: ${error}`,
-        Hint: `${gatewayHint(datacenter, context)}; what answers there may be no mesh gateway, one of another datacenter, or one whose servers are down`,
+        Message: `Mesh gateway on the path to ${other}: ${error}`,
+        Hint: `${gatewayHint(datacenter, context)}; the address may not be a mesh gateway, or it may belong to another datacenter, or the servers behind it may be down`,
       }
     case 'REMOTE_DC_UNREACHABLE':
       return {
         Code: 'GATEWAY_MISSING',
-        Message: `Mesh gateway on the way to ${other}: ${own} knows none: ${error}`,
-        Hint: `start one in ${own}, and see that it is healthy: hanse connect proxy -gateway=mesh -register -expose-servers`,
+        Message: `Mesh gateway on the path to ${other}: ${own} knows of no gateway: ${error}`,
+        Hint: `start a mesh gateway in ${own} and check that it is healthy: hanse connect proxy -gateway=mesh -register -expose-servers`,
       }
     default:
       return {
         Code: 'DATACENTER_SILENT',
-        Message: `Servers of ${other}: they do not answer through the mesh gateways: ${error}`,
-        Hint: `see that they run; ${gatewayHint(datacenter, context)}`,
+        Message: `Servers of ${other}: no response through the mesh gateways: ${error}`,
+        Hint: `check that the servers are running; ${gatewayHint(datacenter, context)}`,
       }
   }
 }
 
 function gatewayHint(datacenter: string, { datacenter: own, primaryDatacenter }: DiagnosisContext): string {
   return datacenter === primaryDatacenter && own !== primaryDatacenter
-    ? `compare "primary_gateways" of datacenter "${own}" with where the mesh gateways of "${datacenter}" listen, and see that they run`
-    : `see that the mesh gateways of "${own}" and of "${datacenter}" run, and that their WAN address can be reached`
+    ? `check that the mesh gateways of "${datacenter}" are running, and that "primary_gateways" in datacenter "${own}" has their addresses`
+    : `check that the mesh gateways of "${own}" and "${datacenter}" are running, and that their WAN addresses are reachable`
 }

@@ -1,14 +1,15 @@
 /**
- * Sidecars of this datacenter that do not follow their rules any more, as the checks of their agents say.
+ * Reports sidecars in this datacenter that no longer watch their proxy config, based on their agents' `Sidecar Rules`
+ * checks.
  */
 import { SIDECAR_RULES_CHECK } from '#mesh'
 import type { State } from '#state'
 import type { FederationProblem } from './status.ts'
 
-/** Most sidecars that the problem names; of further ones it only has the number. */
+/** Maximum number of sidecars named in the problem; the rest are only counted. */
 const MAX_NAMED = 5
 
-/** Returns one problem for all of them, or none; sidecars that are stopping are left out. */
+/** Returns at most one problem, covering all such sidecars except those that are stopping. */
 export function sidecarProblems(state: State): readonly FederationProblem[] {
   const checks = state
     .read((tx) => tx.checks.inState('warning'))
@@ -19,8 +20,8 @@ export function sidecarProblems(state: State): readonly FederationProblem[] {
   return [
     {
       Code: 'SIDECAR_WITHOUT_RULES',
-      Message: `Sidecars that ask for no rules, so that newer intentions may not be in force: ${named.join(', ')}${more}`,
-      Hint: 'see the log of each: its token was deleted or narrowed, it does not reach its agent, or it does not run',
+      Message: `These sidecars are not requesting configuration updates, so they may not enforce newer intentions: ${named.join(', ')}${more}`,
+      Hint: "check each sidecar's log: its token may have been deleted or restricted, its agent may be unreachable, or it may not be running",
     },
   ]
 }

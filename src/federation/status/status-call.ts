@@ -1,6 +1,6 @@
 /**
- * Hanse.FederationStatus: how a server of any datacenter sees the federation. A link has two directions, and each is known at
- * the end that it starts from.
+ * The Hanse.FederationStatus RPC: returns a server's view of the federation. Each direction of a link is only known to
+ * the datacenter where it originates.
  */
 import { FederationStatus as StatusReply } from '#client'
 import { DCSpecificRequest } from '#codec'
@@ -8,10 +8,13 @@ import type { CallOperation } from '#endpoints'
 import { federationError } from '../errors.ts'
 import type { FederationStatus } from './status.ts'
 
-/** The status as other datacenters and the HTTP API ask for it. */
+/** The status operation, called by other datacenters and the HTTP API. */
 export type StatusOperation = CallOperation<DCSpecificRequest, StatusReply>
 
-/** Makes the operation. @param node - the server that answers, whose `agent:read` it takes */
+/**
+ * Creates the operation.
+ * @param node - this server's node name, for which the caller needs `agent:read`
+ */
 export function statusOperation(node: string, status: () => Promise<FederationStatus>): StatusOperation {
   return {
     name: 'Hanse.FederationStatus',
@@ -25,9 +28,10 @@ export function statusOperation(node: string, status: () => Promise<FederationSt
 }
 
 /**
- * Refuses a datacenter whose servers are all of Consul: they would not know the operation, and log each question as an error.
+ * Rejects a datacenter that has only Consul servers: they do not support the operation, and would log every request as
+ * an error.
  *
- * @throws HanseError of the code that is given
+ * @throws HanseError with the given code
  */
 export function requireHanse(
   datacenter: string,

@@ -1,22 +1,22 @@
 /**
- * What `hanse federation status` shows: per datacenter its gateways, gossip, RPC and replication, since when, when our
- * certificates end, and what is wrong in words that name the setting to change.
+ * Types of the `hanse federation status` report: gateways, gossip, RPC and replication per datacenter, certificate
+ * expiry, and problems with the setting to change.
  */
 import type { CertificateKind } from '#ca'
 
-/** Whether a datacenter is reached, and whether anything there needs attention. */
+/** Whether a datacenter is reachable, and whether it needs attention. */
 export type DatacenterState = 'ok' | 'degraded' | 'unreachable'
 
-/** Something that is wrong, in words for the operator. */
+/** A problem, described for the operator. */
 export interface FederationProblem {
   readonly Code: string
-  /** What is wrong, with the setting and the datacenters that it concerns. */
+  /** Description of the problem, naming the affected setting and datacenters. */
   readonly Message: string
-  /** What to change. */
+  /** Suggested fix. */
   readonly Hint: string
 }
 
-/** A mesh gateway of a datacenter, and how the last connection to it went. */
+/** A datacenter's mesh gateway, and the result of the last connection to it. */
 export interface GatewayStatus {
   readonly Address: string
   readonly Healthy: boolean
@@ -24,26 +24,26 @@ export interface GatewayStatus {
   readonly LastError: string
 }
 
-/** How far the copying of one type of record has come. */
+/** Replication progress for one type of record. */
 export interface ReplicationTypeStatus {
   readonly Running: boolean
   readonly Index: number
-  /** When a round last worked, as RFC 3339 text; empty if none ever did. */
+  /** RFC 3339 time of the last successful round; empty if there was none. */
   readonly LastSuccess: string
   readonly LastError: string
-  /** Seconds since copying last worked; 0 while it works. */
+  /** Seconds since the last successful round; 0 while replication works. */
   readonly LagSeconds: number
-  /** Records that could not be copied, each with the reason. */
+  /** Records that could not be replicated, each with the reason. */
   readonly Unreadable: readonly string[]
 }
 
-/** Everything that this server knows of one datacenter. */
+/** This server's view of one datacenter. */
 export interface DatacenterStatus {
   readonly Name: string
   readonly Primary: boolean
   readonly Local: boolean
   readonly State: DatacenterState
-  /** Since when it is in that state, RFC 3339; empty: not known yet. */
+  /** RFC 3339 time at which it entered this state; empty if unknown. */
   readonly Since: string
   readonly Gateways: readonly GatewayStatus[]
   readonly Gossip: { readonly Alive: number; readonly Failed: number; readonly Left: number }
@@ -53,58 +53,58 @@ export interface DatacenterStatus {
     readonly LastError: string
     readonly Since: string
   }
-  /** What we copy from it; null where we copy nothing. */
+  /** Replication status by type; null unless this is the primary being replicated. */
   readonly Replication: Readonly<Record<string, ReplicationTypeStatus>> | null
   readonly Problems: readonly FederationProblem[]
 }
 
-/** When a certificate ends, and whether it is time to act. */
+/** A certificate's validity period and expiry state. */
 export interface CertificateStatus {
   readonly Kind: CertificateKind
   readonly Name: string
   readonly KeyID: string
-  /** When the certificate begins, as RFC 3339 text. */
+  /** RFC 3339. */
   readonly NotBefore: string
   readonly NotAfter: string
-  /** The seconds until it ends; they are negative once it has ended. */
+  /** Seconds until expiry; negative once expired. */
   readonly RemainingSeconds: number
-  /** `soon`: less than a tenth of its life is left. */
+  /** `soon`: less than a tenth of its lifetime remains. */
   readonly State: 'ok' | 'soon' | 'expired'
-  /** Whether it is in use; a root that was replaced is not. */
+  /** Whether it is in use; a rotated-out root is not. */
   readonly Active: boolean
 }
 
-/** How much goes through our mesh gateways to another datacenter, and comes back; rates in bytes per second. */
+/** Traffic to and from another datacenter through the local mesh gateways. Rates are in bytes per second. */
 export interface TrafficStatus {
-  /** Open ones only. */
+  /** Currently open connections. */
   readonly Connections: number
   readonly SentPerSecond: number
   readonly ReceivedPerSecond: number
 }
 
-/** Something that has changed, in words. */
+/** An entry in the change history. */
 export interface FederationChange {
   /** RFC 3339. */
   readonly At: string
-  /** What kind of change it was, such as "LINK_BROKEN". */
+  /** The kind of change, such as "LINK_BROKEN". */
   readonly Code: string
   readonly Message: string
 }
 
-/** What the server that leads has gathered; it begins anew with each leader. */
+/** The history recorded by the current leader. It does not carry over to the next leader. */
 export interface History {
-  /** By datacenter, as far as our mesh gateways tell of it. */
+  /** By datacenter, as reported by the local mesh gateways. */
   readonly Traffic: Readonly<Record<string, TrafficStatus>>
-  /** What has changed, the newest first; as many as are kept. */
+  /** The retained changes, newest first. */
   readonly Changes: readonly FederationChange[]
-  /** Since when changes are noted. */
+  /** When recording began. */
   readonly ChangesSince: string
 }
 
-/** The federation, as the server that was asked sees it, with what the leader of its datacenter has gathered. */
+/** The queried server's view of the federation, plus its leader's history. */
 export interface FederationStatus extends FederationView, History {}
 
-/** The federation, as one server sees it at one moment. */
+/** One server's view of the federation at one point in time. */
 export interface FederationView {
   readonly Datacenter: string
   readonly PrimaryDatacenter: string
@@ -113,10 +113,10 @@ export interface FederationView {
   readonly GossipEncrypted: boolean
   readonly Datacenters: readonly DatacenterStatus[]
   /**
-   * The certificates of this datacenter's mesh, of its server's ports and of the leafs that it keeps; the nearest end
+   * This datacenter's CA certificates, the server's TLS certificates and its cached leaf certificates, earliest expiry
    * first.
    */
   readonly Certificates: readonly CertificateStatus[]
-  /** The problems that concern no single datacenter. */
+  /** Problems that are not specific to one datacenter. */
   readonly Problems: readonly FederationProblem[]
 }

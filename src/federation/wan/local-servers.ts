@@ -1,6 +1,6 @@
 /**
- * Calls to the other servers of our own datacenter, directly at their server ports: for calls that only one of them can answer.
- * By mutual TLS where we have a certificate, and with the name checked where that is configured.
+ * Direct RPC calls to other servers in this datacenter, for requests that only a specific server can handle. Uses mTLS
+ * if a certificate is configured, and verifies the server name if that is enabled.
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, type Metrics, parseHostPort } from '#base'
@@ -10,12 +10,12 @@ import { federationError } from '../errors.ts'
 export interface LocalServersOptions {
   readonly datacenter: string
   readonly domain: string
-  /** Whether a server's certificate must be for a server of this datacenter (`verify_server_hostname`), as it is now. */
+  /** Returns the current value of `verify_server_hostname`. */
   readonly verifyName: () => boolean
 }
 
 export interface LocalServersDependencies {
-  /** Undefined while no certificate is configured: then calls are not encrypted. */
+  /** Undefined while no certificate is configured, in which case calls are unencrypted. */
   readonly identity: () => TlsIdentity | undefined
   readonly clock: Clock
   readonly metrics: Metrics
@@ -31,7 +31,7 @@ export interface LocalCall {
   readonly signal?: AbortSignal
 }
 
-/** Calls other servers of our datacenter, over connections that are kept. */
+/** Calls other servers in this datacenter over pooled connections. */
 export class LocalServers {
   readonly #options: LocalServersOptions
   readonly #dependencies: LocalServersDependencies
@@ -48,7 +48,7 @@ export class LocalServers {
     })
   }
 
-  /** @throws RPC_REMOTE with the server's text, LOCAL_SERVER_ADDRESS, DIAL_…, RPC_… */
+  /** @throws RPC_REMOTE with the server's message, LOCAL_SERVER_ADDRESS, DIAL_…, RPC_… */
   call({ address, node, ...rest }: LocalCall): Promise<Buffer> {
     return this.#pool.call({ target: { datacenter: this.#options.datacenter, node, address }, ...rest })
   }

@@ -1,9 +1,10 @@
 /**
- * Calls to other datacenters: which server, through which gateway, and what to say when there is none.
+ * Routes RPC calls to other datacenters: selects a server and gateway, and reports failures.
  *
- * Servers come from the WAN pool. A datacenter nobody ever heard of is "No path to datacenter"; one whose servers do not answer
- * is "Remote DC has no server currently reachable", with the gateways tried and how long it has been silent. While a datacenter
- * is known not to answer, calls fail at once instead of waiting for a time-out each; probes find out when it answers again.
+ * Servers come from the WAN pool. An unknown datacenter fails with "No path to datacenter". One whose servers do not
+ * respond fails with "Remote DC has no server currently reachable", plus the gateways tried and the duration of the
+ * outage. While a datacenter is known to be down, a circuit breaker fails calls immediately, and probes detect its
+ * recovery.
  *
  * Source: docs/protocol/rpc.md §7.
  */
@@ -18,21 +19,21 @@ import type { GatewayLocator } from '../gateways/gateway-locator.ts'
 import type { Reachability } from '../gateways/reachability.ts'
 import { asServer, type ServerMember } from './servers.ts'
 
-/** Servers of one datacenter that one call tries. */
+/** Maximum number of servers that one call tries. */
 export const MAX_SERVERS_TRIED = 3
 
-/** The server that answered is kept for so long; then another one may have its turn, so that load spreads again. */
+/** How long calls stick to the server that last responded, before a new one is picked to rebalance the load. */
 export const REBALANCE_MS = 120_000
 
 const LOST_PING_MS = 3_000
 const NOBODY: readonly Member[] = []
 const PING = encode(EmptyReadRequest, EmptyReadRequest.of())
 
-/** A probe tries even while the circuit breaker is open. `node`: that server and no other. */
+/** A probe bypasses the circuit breaker. `node` pins the call to one server. */
 export type ProbeRequest = ForwardRequest & { readonly probe?: boolean; readonly node?: string }
 
 export interface RouterDependencies {
-  /** Its list is the same array until a member changes: the router caches by it. */
+  /** `members()` returns the same array until a member changes, which the router uses as a cache key. */
   readonly wan: Pick<GossipPool, 'members' | 'coordinate' | 'coordinateOf'> | undefined
   readonly pool: RpcConnectionPool
   readonly dialer: RemoteDialer
@@ -47,9 +48,9 @@ export class WanRouter implements Router {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly #dependencies: RouterDependencies
-  /** By datacenter, the server that answered last, for at most REBALANCE_MS. */
+  /** The server that last responded in each datacenter, for at most REBALANCE_MS. */
   readonly #preferred = new Map<string, { readonly node: string; readonly sinceMs: number }>()
-  /** The members that the two below were made from. */
+  /** The member list from which the next two fields were derived. */
   #members: readonly Member[] = NOBODY
   #servers: readonly ServerMember[] = []
   #byDatacenter: ReadonlyMap<string, readonly ServerMember[]> = new Map()
@@ -64,11 +65,11 @@ export class WanRouter implements Router {
     return this.servers(datacenter).flatMap(({ status, nodeId }) => (status === 'alive' ? [nodeId] : []))
   }
 
-  /** Servers of the WAN pool, of all datacenters or of one, those that left excepted. */
+  /** The WAN pool's servers in one or all datacenters, excluding those that have left. */
   servers(datacenter?: string): readonly ServerMember[] {
     const members = this.#dependencies.wan?.members() ?? NOBODY
     if (members !== this.#members) {
-      // Every call looks for its servers, and a large federation has thousands: they are sorted when they change.
+      // Memoized, because every call needs this list and a large federation has thousands of servers.
       this.#members = members
       this.#servers = members.flatMap((member) => (member.status === 'left' ? [] : (asServer(member) ?? [])))
       this.#byDatacenter = Map.groupBy(this.#servers, (server) => server.datacenter)
@@ -77,8 +78,8 @@ export class WanRouter implements Router {
   }
 
   /**
-   * Gossip has lost a server. It may err, so the server is pinged: if that fails, calls that wait for it end, and go to another
-   * one where that is safe.
+   * Handles a server that gossip reports as failed. Gossip can be wrong, so the server is pinged; if the ping fails,
+   * its pending calls are aborted and retried on another server where that is safe.
    */
   async lost({ datacenter, node }: Pick<ServerMember, 'datacenter' | 'node'>): Promise<void> {
     if (this.#preferred.get(datacenter)?.node === node) this.#preferred.delete(datacenter)
@@ -86,7 +87,7 @@ export class WanRouter implements Router {
     await this.forward({ datacenter, node, ...ping }).catch(() => undefined)
   }
 
-  /** All datacenters, nearest first; our own is always among them. */
+  /** All datacenters, nearest first, always including this one. */
   datacenters(): readonly string[] {
     const names = new Set([this.datacenter, ...this.servers().map((server) => server.datacenter)])
     const distance = new Map([...names].map((name) => [name, this.#distance(name)]))
@@ -130,29 +131,30 @@ export class WanRouter implements Router {
         return reply
       } catch (error) {
         if (request.signal?.aborted) throw error
-        // The server answered, with an error of its own or with more than can be taken.
+        // The server did respond, with its own error or with an oversized reply.
         if (netError.is(error, 'RPC_REMOTE', 'RPC_TOO_LARGE')) {
           this.#answered(datacenter, server.node)
           throw error
         }
         last = rootOf(error)
         if (this.#preferred.get(datacenter)?.node === server.node) this.#preferred.delete(datacenter)
-        // If a ping gets no answer, its connection may be half open: the next call dials a new one.
+        // A timed-out ping may mean a half-open connection, so make the next call dial a new one.
         if (request.probe && netError.is(error, 'RPC_TIMEOUT')) pool.drop({ datacenter, node: server.node })
         if (!mayGoOn(error, request, servers.length)) break
       }
     }
-    // We closed the connection ourselves, for a reason that is recorded already.
+    // The connection was closed locally, for a reason that is already recorded.
     if (netError.is(last, 'RPC_POOL_CLOSED')) throw this.#unreachable(datacenter)
     if (isOwnLimit(last)) throw last
-    // One silent server of several does not make a datacenter unreachable, nor does a slow call while others are answered.
+    // A datacenter is not unreachable just because one of several servers failed, or one call was slow while others
+    // succeeded.
     const isSlowCall = netError.is(last, 'RPC_TIMEOUT') && (reachability.path(datacenter)?.lastSuccessMs ?? 0) > begunMs
     const isWhole = request.node === undefined && (left === 0 || servers.length === 1)
     if (isWhole && !isSlowCall) reachability.failed(datacenter, last)
     throw this.#unreachable(datacenter, last)
   }
 
-  /** Opens a stream to the first server that accepts it. Only the caller may repeat what it carried. */
+  /** Opens a stream to the first server that accepts it. Retrying the stream's contents is up to the caller. */
   async open({ datacenter, protocol, signal }: StreamRequest): Promise<Duplex> {
     const { reachability, dialer, pool } = this.#dependencies
     let last: unknown
@@ -168,7 +170,10 @@ export class WanRouter implements Router {
     throw this.#unreachable(datacenter, last)
   }
 
-  /** Returns the servers to try, in order. @throws NO_PATH_TO_DATACENTER, REMOTE_DC_UNREACHABLE */
+  /**
+   * Returns the servers to try, in order.
+   * @throws NO_PATH_TO_DATACENTER, REMOTE_DC_UNREACHABLE
+   */
   #serversOf(asked: Pick<ProbeRequest, 'datacenter' | 'probe' | 'node'>): readonly ServerMember[] {
     const { datacenter, probe, node } = asked
     const { reachability, metrics, locator } = this.#dependencies
@@ -181,7 +186,7 @@ export class WanRouter implements Router {
     return node === undefined ? servers : servers.filter((server) => server.node === node)
   }
 
-  /** Servers in the order to try. A read has two attempts at an only server, because its gateway may have died. */
+  /** The servers to attempt, in order. A read is tried twice on a lone server, because its gateway may have died. */
   #attempts(servers: readonly ServerMember[], { repeatable }: ProbeRequest): readonly ServerMember[] {
     const [only] = servers
     if (repeatable && servers.length === 1 && only) return [only, only]
@@ -210,7 +215,7 @@ export class WanRouter implements Router {
     )
   }
 
-  /** Sorts servers: first those that are alive in gossip, among them first the one that answered last. */
+  /** Sorts servers: those alive in gossip first, starting with the one that last responded. */
   #inOrder(datacenter: string): readonly ServerMember[] {
     const kept = this.#preferred.get(datacenter)
     const fresh = kept && this.#dependencies.clock.nowMs() - kept.sinceMs < REBALANCE_MS
@@ -233,14 +238,14 @@ export class WanRouter implements Router {
   }
 }
 
-/** Whether to try again: only if the call was not carried out, or may safely run twice. */
+/** Whether to retry: only if the call was not executed, or is idempotent. */
 function mayGoOn(error: unknown, { repeatable, probe }: ProbeRequest, servers: number): boolean {
   if (error instanceof HanseError && error.mayRepeat) return servers > 1
   if (netError.is(error, 'RPC_TIMEOUT')) return probe === true
   return repeatable === true || probe === true
 }
 
-/** What the last gateway said, out of the error that sums up a dial. */
+/** Unwraps the last gateway's error from the error that summarizes a dial. */
 function rootOf(error: unknown): unknown {
   return netError.is(error, 'REMOTE_DC_UNREACHABLE') && error instanceof Error && error.cause ? error.cause : error
 }

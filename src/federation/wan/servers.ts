@@ -1,7 +1,7 @@
 /**
- * Servers as gossip shows them: what a server says of itself in its tags, and how others recognise one.
+ * Server gossip tags: builds this server's tags, and parses those of other servers.
  *
- * A member is a server only if all tags parse; peers leave out whoever fails the test, so ours are made here, beside it.
+ * Peers only treat a member as a server if all its tags parse, so the builder and the parser are in one file.
  *
  * Source: docs/protocol/gossip.md §15.
  */
@@ -10,37 +10,40 @@ import { CONSUL_VERSION, PROTOCOL_VERSION } from '#base'
 import { certificatesFromPem } from '#codec'
 import { AUTHORITIES_TAG, type GossipEvent, type Member, type MemberEvent } from '#gossip'
 
-/** Ends the tag `build`, where Consul names the commit that it was built from. */
+/** Suffix of the `build` tag, where Consul puts its commit hash. */
 const HANSE_BUILD = ':hanse'
 
-/** Named like Consul's feature flags, so that its servers accept the number and ignore it. */
+/** Named like Consul's feature flags, so that Consul servers accept and ignore it. */
 const SCHEMA_TAG = 'ft_schema'
 
-/** Says that a server knows intentions about callers of one datacenter. */
+/** Advertises support for datacenter-scoped intention sources. */
 const CALLER_DATACENTERS_TAG = 'ft_cd'
 
-/** Tag values: `acls`, `ft_fs` (federation states) and `ft_si` (service intentions) gate what peers do with us. */
+/**
+ * Inputs for the tags. Peers enable features based on `acls`, `ft_fs` (federation states) and `ft_si` (service
+ * intentions).
+ */
 export interface ServerTagOptions {
   readonly datacenter: string
   readonly nodeId: string
   readonly rpcPort: number
-  /** Whether it is the only server of its datacenter. */
+  /** Whether this is the only server in its datacenter. */
   readonly bootstrap: boolean
-  /** How many servers the datacenter is to have, where that is more than one. */
+  /** The expected number of servers, if more than one. */
   readonly expect?: number
   readonly useTls: boolean
-  /** The CAs that its server port trusts; in LAN tags only. */
+  /** The CAs that the server port trusts; LAN tags only. */
   readonly caPem?: string | undefined
   readonly acls: boolean
-  /** The highest schema of the store that it can read; in LAN tags only. */
+  /** The highest store schema version that the server can read; LAN tags only. */
   readonly schema?: number
-  /** -1: not served. */
+  /** -1 if disabled. */
   readonly grpcPort: number
   readonly grpcTlsPort: number
 }
 
 /**
- * The tags of a server, the same in both pools but for what is said in the LAN only: `wan_join_port`, by which servers
+ * Builds a server's tags. They are the same in both pools, except for LAN-only tags: `wan_join_port`, used to
  * flood-join the WAN, and the CAs.
  */
 export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Record<string, string> {
@@ -72,12 +75,14 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
   return tags
 }
 
-/** Bytes of the hash of a CA's key. */
+/** Length of the truncated hash of a CA's public key. */
 const AUTHORITY_BYTES = 8
-/** Gossip has 512 bytes for all tags of a node; a server that trusts more CAs announces none. */
+/** Gossip allows 512 bytes for all of a node's tags, so a server that trusts more CAs advertises none. */
 const MAX_AUTHORITIES = 8
 
-/** The CAs of a bundle by their keys, which stay when their certificates are renewed; undefined: none announced. */
+/**
+ * Identifies a bundle's CAs by their public keys, which survive certificate renewal; undefined if none are advertised.
+ */
 function authoritiesOf(caPem: string): string | undefined {
   if (caPem.trim() === '') return undefined
   const names = certificatesFromPem(caPem, 'ca_file').map(({ publicKey }) => {
@@ -88,7 +93,7 @@ function authoritiesOf(caPem: string): string | undefined {
   return all.length > MAX_AUTHORITIES ? undefined : all.join()
 }
 
-/** A member that passes the test for a server. */
+/** A gossip member whose tags identify it as a server. */
 export interface ServerMember {
   /** Node name without the datacenter. */
   readonly node: string
@@ -97,21 +102,21 @@ export interface ServerMember {
   readonly rpcPort: number
   readonly nodeId: string
   readonly build: string
-  /** Whether it runs Hanse, and not Consul. */
+  /** Whether it runs Hanse rather than Consul. */
   readonly isHanse: boolean
   readonly federationStates: boolean
-  /** Whether it knows intentions about callers of one datacenter. */
+  /** Whether it supports datacenter-scoped intention sources. */
   readonly callerDatacenters: boolean
-  /** The highest schema of the store that it can read; 1 where it does not say. */
+  /** The highest store schema version that it can read; 1 if not advertised. */
   readonly schema: number
-  /** Whether its datacenter has access control; undefined when it does not say. */
+  /** Whether its datacenter has ACLs enabled; undefined if not advertised. */
   readonly acls: boolean | undefined
   readonly status: Member['status']
 }
 
 /**
- * Whether a certificate with these DNS names is a server's, of that datacenter where one is given. Client agents and
- * gateways may have certificates of the same CA, but none with a server's name.
+ * Whether these DNS SANs belong to a server certificate, optionally of a given datacenter. Client agents and gateways
+ * may have certificates from the same CA, but not with a server name.
  */
 export function isServerCertificate(dnsNames: readonly string[], domain: string, datacenter?: string): boolean {
   const end = `.${domain.toLowerCase()}`
@@ -125,7 +130,10 @@ export function isServerCertificate(dnsNames: readonly string[], domain: string,
 
 const INTEGER = /^-?\d+$/
 
-/** Reads what a server says of itself in its gossip tags. @returns undefined when the member is no server */
+/**
+ * Parses a member's server tags.
+ * @returns undefined if the member is not a server
+ */
 export function asServer(member: Member): ServerMember | undefined {
   const { tags } = member
   const build = /^\d+\.\d+\.\d+/.exec(tags.build ?? '')
@@ -155,8 +163,8 @@ export function asServer(member: Member): ServerMember | undefined {
 }
 
 /**
- * Lists the servers that do not know intentions about callers of one datacenter. Those that have failed count: they may come
- * back.
+ * Lists the servers that do not support datacenter-scoped intention sources. Failed servers are included, since they
+ * may recover.
  */
 export function unawareOfCallerDatacenters(members: readonly Member[]): readonly ServerMember[] {
   const servers = members.flatMap((member) =>
@@ -166,13 +174,13 @@ export function unawareOfCallerDatacenters(members: readonly Member[]): readonly
   return [...new Map(unaware.map((server) => [`${server.node}.${server.datacenter}`, server])).values()]
 }
 
-/** Those of the datacenters of which no server has been heard yet, as after a start. */
+/** Returns the datacenters that have no server in the member list yet, as after startup. */
 export function unheardDatacenters(members: readonly Member[], datacenters: readonly string[]): readonly string[] {
   const heard = new Set(members.map((member) => asServer(member)?.datacenter))
   return [...new Set(datacenters)].filter((name) => !heard.has(name))
 }
 
-/** Whether an event is about servers. Most are not: a datacenter may have thousands of client agents. */
+/** Whether an event involves a server. Most do not, since a datacenter may have thousands of client agents. */
 export function concernsServers(event: GossipEvent): event is MemberEvent {
   return 'members' in event && event.members.some((member) => asServer(member) !== undefined)
 }

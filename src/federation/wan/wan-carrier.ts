@@ -1,9 +1,10 @@
 /**
- * WAN gossip through mesh gateways: datagrams as frames on kept TLS connections, streams as one connection each.
+ * Tunnels WAN gossip through mesh gateways: packets as frames on pooled TLS connections, and each stream on its own
+ * connection.
  *
- * Connections for datagrams are kept per destination node, not per gateway, and dropped after two idle minutes; the
- * other side dials its own for its answers. Best effort like UDP: what cannot be sent now is dropped and counted, the
- * protocol above notices by itself.
+ * Packet connections are pooled per destination node, not per gateway, and closed after two idle minutes; the peer
+ * dials its own connection for replies. Delivery is best effort, like UDP: packets that cannot be sent are dropped and
+ * counted, and the gossip protocol handles the loss.
  *
  * Source: docs/protocol/rpc.md §12.
  */
@@ -17,12 +18,12 @@ import type { RemoteDialer } from '../gateways/dialer.ts'
 const PACKET_ALPN = 'consul/wan-gossip/packet'
 const STREAM_ALPN = 'consul/wan-gossip/stream'
 
-/** Datagrams that wait for one destination's connection; the oldest is dropped first. */
+/** Maximum number of packets queued per destination while dialing; the oldest is dropped first. */
 export const MAX_QUEUED_PACKETS = 256
 export const IDLE_MS = 120_000
-/** After a failed dial, datagrams to that node are dropped for this long instead of dialing for each. */
+/** After a failed dial, packets to that node are dropped for this long instead of each triggering a dial. */
 export const RETRY_AFTER_MS = 500
-/** Bytes that may wait in a connection's buffer before datagrams are dropped. */
+/** Backpressure limit: packets are dropped while a connection's write buffer is larger than this. */
 export const MAX_BUFFERED_BYTES = 1024 * 1024
 
 interface Lane {
@@ -87,7 +88,7 @@ export class GatewayWanCarrier implements WanCarrier {
     return this.#dependencies.dialer.dial({ node, datacenter }, STREAM_ALPN, this.#closing.signal)
   }
 
-  /** Closes the connections to a datacenter that does not answer: they may be half open. */
+  /** Closes the connections to an unreachable datacenter, since they may be half open. */
   drop(datacenter: string): void {
     for (const lane of this.#lanes.values()) {
       if (lane.datacenter !== datacenter) continue
@@ -108,7 +109,7 @@ export class GatewayWanCarrier implements WanCarrier {
     lane.dialing = true
     try {
       const stream = await dialer.dial({ node, datacenter }, PACKET_ALPN, this.#closing.signal)
-      // The carrier may have been closed while it was dialling.
+      // The carrier may have been closed during the dial.
       if (this.#closing.signal.aborted) return void stream.destroy()
       const gone = () => {
         if (lane.stream === stream) lane.stream = undefined
@@ -123,7 +124,7 @@ export class GatewayWanCarrier implements WanCarrier {
       lane.queue.length = 0
       lane.closedUntilMs = clock.nowMs() + RETRY_AFTER_MS
       this.#drop('unreachable')
-      log.debug('no way for WAN gossip', { node, datacenter, error: messageOf(error) })
+      log.debug('failed to connect for WAN gossip', { node, datacenter, error: messageOf(error) })
     } finally {
       lane.dialing = false
     }

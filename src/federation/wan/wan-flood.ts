@@ -1,9 +1,10 @@
 /**
- * Brings the servers of our own datacenter into the WAN pool. Each announces its WAN port in its LAN tags, and any server that
- * misses it in the WAN pool joins it there: so one that only its siblings can reach is known everywhere.
+ * Flood-joins this datacenter's servers to the WAN pool. Each advertises its WAN port in its LAN tags, and any server
+ * that does not see it in the WAN pool joins it, so a server that only its local peers can reach still becomes known
+ * everywhere.
  *
- * Where none is missing, member lists are exchanged with one sibling after the other: gossip that was lost on its way through the
- * gateways then reaches all servers of a datacenter soon after the first.
+ * When none is missing, a push/pull runs with each local server in turn, so that gossip lost in the gateways reaches
+ * all of a datacenter's servers soon after the first.
  *
  * Source: docs/protocol/gossip.md §15 (`wan_join_port`).
  */
@@ -11,13 +12,13 @@ import { type Clock, formatHostPort, type Logger, messageOf, type Timer } from '
 import type { GossipPool, Member } from '#gossip'
 import { asServer, concernsServers } from './servers.ts'
 
-/** Wait after a change, so that servers that start together are one look. */
+/** Debounce, so that servers that start together are handled in one pass. */
 const SETTLE_MS = 200
-/** Between two looks while nothing changes. */
+/** Interval between passes while nothing changes. */
 const INTERVAL_MS = 10_000
-/** Wait after a join that failed. */
+/** Delay after a failed join. */
 const RETRY_MS = 3_000
-/** Servers that are joined in one look. */
+/** Maximum number of servers joined in one pass. */
 const MAX_AT_A_TIME = 8
 
 export interface WanFloodDependencies {
@@ -27,7 +28,7 @@ export interface WanFloodDependencies {
   readonly log: Logger
 }
 
-/** The other servers of our datacenter: their names in the WAN pool, and the addresses to join them by. */
+/** The other servers in this datacenter, with their WAN names and join addresses. */
 function siblings(datacenter: string, self: string, lan: readonly Member[]): { name: string; address: string }[] {
   return lan.flatMap((member) => {
     const port = Number(member.tags.wan_join_port)
@@ -38,7 +39,7 @@ function siblings(datacenter: string, self: string, lan: readonly Member[]): { n
   })
 }
 
-/** The servers of our datacenter that the WAN pool lacks, as addresses to join. */
+/** Returns the join addresses of local servers that are missing from the WAN pool. */
 export function missingInWan(
   datacenter: string,
   self: string,
@@ -51,7 +52,7 @@ export function missingInWan(
   )
 }
 
-/** Keeps the servers of our own datacenter in the WAN pool. */
+/** Ensures that all of this datacenter's servers are in the WAN pool. */
 export class WanFlood {
   readonly #datacenter: string
   readonly #dependencies: WanFloodDependencies
@@ -92,11 +93,11 @@ export class WanFlood {
       if (this.#stopped) return
       try {
         const { joined, errors } = await wan.join([address], { ignoreOld: true })
-        if (joined > 0) log.info('brought a server of our datacenter into the WAN pool', { server: address })
+        if (joined > 0) log.info('joined a local server to the WAN pool', { server: address })
         else throw new Error(errors.join('; '))
       } catch (error) {
         failed = true
-        log.debug('a server of our datacenter could not be brought into the WAN pool', {
+        log.debug('failed to join a local server to the WAN pool', {
           server: address,
           error: messageOf(error),
         })
@@ -106,7 +107,7 @@ export class WanFlood {
     this.#schedule(failed ? RETRY_MS : INTERVAL_MS)
   }
 
-  /** Joining a member again exchanges the member lists. */
+  /** Rejoining an existing member triggers a push/pull of the member lists. */
   async #compare(): Promise<void> {
     const { lan, wan, log } = this.#dependencies
     const all = siblings(this.#datacenter, lan.localName, lan.members())
@@ -116,7 +117,7 @@ export class WanFlood {
       const { joined, errors } = await wan.join([sibling.address], { ignoreOld: true })
       if (joined === 0) throw new Error(errors.join('; '))
     } catch (error) {
-      log.debug('the WAN pool was not compared with that of a server of our datacenter', {
+      log.debug('failed to sync the WAN member list with a local server', {
         server: sibling.address,
         error: messageOf(error),
       })

@@ -1,9 +1,10 @@
 /**
- * How a secondary joins the WAN pool, and joins it again.
+ * Joins a secondary to the WAN pool, and rejoins when needed.
  *
- * The first contact is with "*" of the primary, which its gateway passes on to any server. It is tried with growing pauses until
- * a server of the primary is alive in our pool; and again when none is, or when the primary answers after a silence: it may have
- * been restarted and know nobody. Consul tries at a fixed interval of 30 s instead.
+ * The first contact is with the primary's "*" node, which its gateway routes to any server. The join is retried with
+ * backoff until a primary server is alive in the local pool. It is repeated when none is, and when the primary recovers
+ * from an outage, since it may have restarted with an empty member list. Consul retries at a fixed 30 s interval
+ * instead.
  *
  * Source: docs/protocol/federation.md §2.
  */
@@ -11,11 +12,11 @@ import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, Pause,
 import type { GossipPool } from '#gossip'
 import { LastingFailure } from '../replication/lasting-failure.ts'
 
-/** A gateway that starts beside us answers within moments; one that is away for long is looked for every few seconds. */
+/** Fast at first, for a gateway that starts together with this server; every few seconds during a long outage. */
 const RETRY: BackoffLimits = { minMs: 100, maxMs: 5_000 }
-/** How often a joined secondary looks whether it still is. */
+/** How often a joined secondary checks that it is still joined. */
 const WATCH_MS = 1_000
-/** An address of the documentation range that is never dialled: the carrier routes by name. */
+/** A TEST-NET address that is never dialed, because the carrier routes by name. */
 const PLACEHOLDER_ADDRESS = '192.0.2.2:8302'
 
 export interface WanJoinDependencies {
@@ -23,17 +24,17 @@ export interface WanJoinDependencies {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
-  /** Whether the pool has the datacenter in it. */
+  /** Whether the datacenter is in the pool. */
   readonly joined: () => boolean
 }
 
-/** Keeps a datacenter in our pool: the primary, or one of wan-rejoin.ts. */
+/** Maintains WAN pool membership with one datacenter: the primary, or one chosen by wan-rejoin.ts. */
 export class WanJoin {
   readonly #datacenter: string
   readonly #dependencies: WanJoinDependencies
   readonly #stop = new AbortController()
   readonly #pause: Pause
-  /** Whether to join although a server of the primary is alive in our pool. */
+  /** Forces a join even though one of the datacenter's servers is alive in the pool. */
   #again = false
   /** Why the last attempt failed; empty once joined. */
   lastError = ''
@@ -52,12 +53,12 @@ export class WanJoin {
     this.#stop.abort(new Error('the server is stopping'))
   }
 
-  /** Tries at once: the primary has become reachable. */
+  /** Retries immediately, because the primary has become reachable. */
   wake(): void {
     this.#pause.end()
   }
 
-  /** Joins once more: the primary may have forgotten us. */
+  /** Forces another join, because the primary may have lost its member list. */
   again(): void {
     this.#again = true
     this.#pause.end()
@@ -86,7 +87,7 @@ export class WanJoin {
         this.lastError = messageOf(error)
       }
       if (joined() && !this.#again) continue
-      log[failure.failed()]('the WAN pool could not be joined, trying again', {
+      log[failure.failed()]('failed to join the WAN pool; retrying', {
         datacenter: this.#datacenter,
         error: this.lastError,
       })

@@ -1,7 +1,7 @@
 /**
- * The parts of federation that gossip needs to start: the choice of gateways, reachability, dialling and the WAN carrier.
+ * The federation components that gossip needs in order to start: gateway locator, reachability, dialer and WAN carrier.
  *
- * They are apart because the router, in turn, needs the members that gossip knows.
+ * They are created separately because the router, in turn, depends on gossip's member list.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { TlsIdentity } from '#net'
@@ -26,7 +26,7 @@ export interface WanLinkDependencies {
   readonly metrics: Metrics
 }
 
-/** The parts of federation that exist before gossip runs. */
+/** The federation components that exist before gossip starts. */
 export interface WanLink {
   readonly locator: GatewayLocator
   readonly reachability: Reachability
@@ -34,7 +34,7 @@ export interface WanLink {
   readonly carrier: GatewayWanCarrier
 }
 
-/** Makes the parts, which do nothing until they are used. */
+/** Creates the components, which are idle until used. */
 export function createWanLink(options: WanLinkOptions, dependencies: WanLinkDependencies): WanLink {
   const { datacenter, primaryDatacenter, domain, primaryGateways } = options
   const locator = new GatewayLocator({ datacenter, primaryDatacenter, configured: primaryGateways })

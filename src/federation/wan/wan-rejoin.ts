@@ -1,39 +1,42 @@
 /**
- * How a restarted server finds the datacenters that it knew, by the stored federation states.
+ * Rejoins previously known datacenters after a restart, using the stored federation states.
  *
- * The WAN pool is empty after a start. A secondary learns of the others from its primary, but not while that is down; and nobody
- * finds a restarted primary whose gateway has another address. So each known datacenter is joined through its stored gateways
- * until one of its servers is in the pool.
+ * The WAN pool is empty at startup. A secondary learns of other datacenters from its primary, but not while the primary
+ * is down, and no datacenter can find a restarted primary whose gateway address has changed. So each known datacenter
+ * is joined through its stored gateways until one of its servers is in the pool.
  */
 import type { Clock, Logger, Random, Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
 import { WanJoin } from './wan-join.ts'
 
-/** How often it looks whether one is missing. */
+/** How often to check for missing datacenters. */
 const WATCH_MS = 1_000
-/** Gossip tells of a new datacenter within this time. Without it, a thousand others would all join a new one. */
+/**
+ * Time allowed for gossip to announce a new datacenter. Without it, a thousand datacenters could all join the new one
+ * at once.
+ */
 const GOSSIP_MS = 5_000
-/** The most datacenters that are joined anew in one look. */
+/** Maximum number of joins started per check. */
 const MAX_AT_A_TIME = 16
 
 export interface WanRejoinDependencies {
-  /** Its list is the same array until a member changes. */
+  /** `members()` returns the same array until a member changes. */
   readonly wan: Pick<GossipPool, 'join'> & { members(): readonly Pick<Member, 'tags'>[] }
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
 }
 
-/** Joins datacenters that are known and missing in the pool. */
+/** Joins known datacenters that are missing from the pool. */
 export class WanRejoin {
   readonly #dependencies: WanRejoinDependencies
-  /** Only for those that are missing: a large federation has a thousand others. */
+  /** Only for missing datacenters, since a large federation has a thousand. */
   readonly #joins = new Map<string, WanJoin>()
-  /** Since when each of those is missing that are not joined yet, monotonic. */
+  /** When each datacenter without a running join was first missed, on the monotonic clock. */
   #missing: ReadonlyMap<string, number> = new Map()
   readonly #watch: Timer
   #datacenters: ReadonlySet<string> = new Set()
-  /** The members at the last look, and those that `#there` was made from. */
+  /** The member list at the last check, and the one from which `#there` was derived. */
   #looked: readonly Pick<Member, 'tags'>[] = []
   #members: readonly Pick<Member, 'tags'>[] = []
   #there: ReadonlySet<string | undefined> = new Set()
@@ -45,7 +48,7 @@ export class WanRejoin {
     })
   }
 
-  /** Joins these datacenters only. One with a member in the pool, even one that has left, is not tried. */
+  /** Sets the datacenters to join. One that has a member in the pool, even a member that has left, is skipped. */
   follow(datacenters: readonly string[]): void {
     this.#datacenters = new Set(datacenters)
     this.#look()
@@ -60,9 +63,10 @@ export class WanRejoin {
     }
     const nowMs = this.#dependencies.clock.nowMs()
     const missing = new Map<string, number>()
-    // Alone in the pool, nobody can tell us.
+    // With no other datacenter in the pool, gossip cannot announce anything.
     const isAlone = this.#inPool().size <= 1
-    // One answer mostly tells of all others, and each carries the whole pool: more are asked only as those before stay unanswered.
+    // One successful join usually reveals all other datacenters, and each transfers the whole pool, so start more only
+    // while earlier ones are unanswered.
     let left = isAlone ? MAX_AT_A_TIME : Math.min(MAX_AT_A_TIME, 1 + this.#joins.size)
     for (const name of this.#datacenters) {
       if (this.#joins.has(name) || this.#isThere(name)) continue
@@ -94,7 +98,7 @@ export class WanRejoin {
     return this.#there
   }
 
-  /** Tries all that are missing at once: gateways have changed. */
+  /** Retries all missing datacenters immediately, because gateways have changed. */
   wake(): void {
     for (const join of this.#joins.values()) join.wake()
   }
