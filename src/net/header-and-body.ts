@@ -34,7 +34,7 @@ export async function readHeader(stream: Duplex): Promise<HeaderAndBody> {
   for (;;) {
     const { done, value: chunk } = await chunks.next()
     if (done || !Buffer.isBuffer(chunk))
-      throw netError('RPC_MALFORMED', { reason: 'the stream ended inside its header' })
+      throw netError('RPC_MALFORMED', { reason: 'the stream ended in its first value' })
     const end = scanner.scan(chunk, 0)
     parts.push(end === -1 ? chunk : chunk.subarray(0, end))
     length += chunk.length

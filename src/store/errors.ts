@@ -43,7 +43,7 @@ export const storeError = errorTable({
   STORE_REPLACED: {
     status: 503,
     message: (facts: { revision: number }) =>
-      `Store operation aborted: all data was replaced at revision ${facts.revision}, for example by a snapshot restore`,
+      `Store operation failed: all data was replaced at revision ${facts.revision}, for example by a snapshot restore`,
     hint: () => 'Try again: nothing was written',
   },
   STORE_CLOSED: {
@@ -128,7 +128,7 @@ export const storeError = errorTable({
     status: 500,
     message: (facts: { binary: string; deaths: number; last: string }) =>
       `Cannot run etcd "${facts.binary}": it exited ${facts.deaths} times without becoming ready: ${facts.last}`,
-    hint: () => "Check etcd's output; often its ports (store.etcd.client_port, peer_port) are already in use",
+    hint: () => "Check etcd's output; often its ports (store.etcd.client_port, peer_port) are in use",
   },
   STORE_LEASE_LOST: {
     status: 500,
