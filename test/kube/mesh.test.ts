@@ -26,6 +26,10 @@ after(() => clusters?.end())
 const restart = (context: string, namespace: string, what: string): string =>
   `kubectl --context ${context} --namespace ${namespace} rollout restart ${what} && kubectl --context ${context} --namespace ${namespace} rollout status ${what}`
 
+/** `rollout status` returns while old pods are still draining, and the only server must stay up to announce that. */
+const OLD_PODS_GONE =
+  'while kubectl --context dc2 get pods --selector app=api --no-headers | grep -q Terminating; do sleep 0.2; done'
+
 /** How long it is away before new pods start: long enough that nothing of before counts any more, in a long run. */
 const AWAY_SECONDS = LONG ? 300 : 10
 const UPSTREAM = 'http://127.0.0.1:5000'
@@ -63,6 +67,7 @@ test('no call fails while the called pods, the servers, the controller and the g
   ] as const) {
     const ends = endsOfCalls(clusters, 'web', UPSTREAM, 15, restart(context, namespace, what))
     assert.deepEqual(Object.keys(ends), ['api in dc2'], `${what} in ${context}: ${JSON.stringify(ends)}`)
+    clusters.sh(OLD_PODS_GONE)
   }
 })
 
@@ -77,6 +82,7 @@ test('a pod that could answer before it is ready is not called until then', asyn
   }
   clusters.sh('kubectl --context dc2 scale deployment/api --replicas 0')
   delayed(15)
+  clusters.sh('kubectl --context dc2 wait --for=delete pods --selector app=api --timeout 90s')
   await clusters.until('nobody answers', ANSWER, (text) => text === 'refused\n')
   const ends = endsOfCalls(clusters, 'web', UPSTREAM, 10, 'kubectl --context dc2 scale deployment/api --replicas 1')
   assert.equal(ends['api in dc2'], undefined, JSON.stringify(ends))
