@@ -1,5 +1,6 @@
 /**
- * What can go wrong in a gateway. Errors of single connections are counted and logged; they reach no caller.
+ * Errors of the built-in sidecar and mesh gateway. Errors on individual connections are counted and logged, not thrown
+ * to the calling code.
  */
 import { errorTable } from '#base'
 
@@ -12,36 +13,36 @@ export const proxyError = errorTable({
   GATEWAY_NO_ENDPOINT: {
     status: 502,
     message: ({ sni, tried, reason }: { sni: string; tried: readonly string[]; reason: string }) =>
-      `cannot pass connection for "${sni}" on: ${tried.length === 0 ? 'no endpoint known' : `tried ${tried.join(', ')}: ${reason}`}`,
+      `cannot forward connection for "${sni}": ${tried.length === 0 ? 'no endpoint known' : `tried ${tried.join(', ')}: ${reason}`}`,
   },
   SERVER_WITHOUT_PROXIES: {
     status: 404,
-    message: (_: Record<never, never>) => 'Run a proxy: the server does not know the built-in proxies of Hanse',
-    hint: () => 'name a server of Hanse with -http-addr; in a Consul datacenter run `consul connect envoy`',
+    message: (_: Record<never, never>) => 'Start proxy: the server does not support the built-in proxies of Hanse',
+    hint: () => 'point -http-addr at a Hanse server; in a Consul datacenter run `consul connect envoy`',
   },
   SIDECAR_NOT_READY: {
     status: 500,
-    message: (_: Record<never, never>) => 'Pass connection on: the sidecar has no configuration yet',
+    message: (_: Record<never, never>) => 'Forward connection: the sidecar has no configuration yet',
   },
   SIDECAR_NOT_IN_FORCE: {
     status: 500,
-    message: ({ reason }: { reason: string }) => `The configuration is not in force as a whole: ${reason}`,
+    message: ({ reason }: { reason: string }) => `The configuration was only partly applied: ${reason}`,
   },
   SIDECAR_SOCKET_MODE: {
     status: 400,
     message: ({ path, mode }: { path: string; mode: string }) =>
       `Cannot listen on Unix socket "${path}": mode "${mode}" is not three or four octal digits`,
-    hint: () => 'correct local_bind_socket_mode of the upstream: "0600" lets nobody in but this user',
+    hint: () => 'correct the local_bind_socket_mode of the upstream: "0600" allows only this user',
   },
   SIDECAR_NO_ENDPOINT: {
     status: 502,
     message: ({ upstream, reason }: { upstream: string; reason: string }) =>
       `Connect to upstream "${upstream}": ${reason}`,
-    hint: () => 'see which instances are healthy: hanse catalog nodes -service NAME -datacenter DC',
+    hint: () => 'check which instances are healthy: hanse catalog nodes -service NAME -datacenter DC',
   },
   SIDECAR_WRONG_IDENTITY: {
     status: 502,
     message: ({ address, identity, wanted }: { address: string; identity: string; wanted: readonly string[] }) =>
-      `Connect to "${address}": its certificate is of "${identity}": wanted ${wanted.join(' or ')}`,
+      `Connect to "${address}": its certificate is for "${identity}": expected ${wanted.join(' or ')}`,
   },
 })

@@ -1,16 +1,16 @@
 /**
- * Servers that know nothing of the built-in proxies, as those of Consul: a proxy that went on asking would never have routes or
- * rules, and whoever started it has to know.
+ * Detects a server that does not support the built-in proxies, such as a Consul server. A proxy that kept retrying
+ * would never get a configuration, so it fails with a clear error instead.
  */
 import { clientError } from '#client'
 import { proxyError } from './errors.ts'
 
-/** The text that servers answer to unknown paths. */
+/** The response body that servers send for an unknown path. */
 const UNKNOWN_QUESTION = /not a recognized HTTP API endpoint|^404 page not found/
 
-/** @throws SERVER_WITHOUT_PROXIES where `error` says that the server does not know the question for routes or rules */
+/** @throws SERVER_WITHOUT_PROXIES if `error` shows that the server does not have the proxy config endpoint */
 export function refuseForeign(error: unknown): void {
-  // An inner call has found it out already.
+  // An inner call has already detected it.
   if (proxyError.is(error, 'SERVER_WITHOUT_PROXIES')) throw error
   if (!clientError.is(error, 'API_STATUS')) return
   const { statusCode, body } = error.facts

@@ -1,6 +1,6 @@
 /**
- * proxy/: the built-in data plane. The mesh gateway passes TLS connections on by the name they ask for, and never ends
- * TLS; the sidecar carries the connections of one service over mutual TLS, as intentions allow.
+ * proxy/: the built-in data plane. The mesh gateway forwards TLS connections by SNI without terminating them. The
+ * sidecar proxies one service's connections over mTLS and enforces intentions.
  */
 
 export { gatewayFeed } from './gateway/gateway-feed.ts'

@@ -1,27 +1,28 @@
 /**
- * Relays bytes between two connections, and tells whether a call seems to be in progress on them.
+ * Relays bytes between two sockets with backpressure, and estimates whether a request is in progress, for graceful
+ * draining.
  *
- * A proxy that relays bytes cannot tell where a call ends. It sees who sent last: after an answer and some silence, a
- * connection most likely waits for the next call, and closing it then breaks nothing.
+ * An L4 proxy cannot see request boundaries, only which side sent last. After a response and a period of silence, a
+ * connection is most likely idle and can be closed safely.
  */
 import type { Socket } from 'node:net'
 import { type Clock, sleep } from '#base'
 
-/** Silence after an answer that counts as the end of a call. */
+/** How long a connection must be silent after a response to count as idle. */
 export const QUIET_MS = 1_000
 const LOOK_AGAIN_MS = 50
-/** From this length on it pays to give the memory of a chunk back at once. */
+/** From this chunk size on, it pays to free a chunk's memory immediately. */
 const LARGE_BYTES = 8 * 1024
 
-/** A connection that its proxy closes in good order when it stops. */
+/** A connection that its proxy closes gracefully on shutdown. */
 export interface Drainable {
-  /** Whether no call is in progress. */
+  /** Whether no request is in progress. */
   readonly quiet: boolean
-  /** Closes it, once what was written is delivered. */
+  /** Closes the connection after flushing pending writes. */
   end(): void
 }
 
-/** Waits for a step towards passing a connection on. Until it is done, a call counts as in progress. */
+/** Awaits a connection setup step, and counts it as a request in progress until it settles. */
 export async function opening<T>(drainables: Set<Drainable>, way: Promise<T>): Promise<T> {
   const call: Drainable = { quiet: false, end: () => {} }
   drainables.add(call)
@@ -42,11 +43,12 @@ export class Relay implements Drainable {
   #asked: boolean
 
   /**
-   * Relays until both sides have ended, or one breaks. When one side ends, the other one may still send.
+   * Relays until both sides have closed or one fails. Supports half-close: after one side has finished sending, the
+   * other may continue.
    *
-   * @param client - open, as is `upstream`: one that is closed already would never be heard of again. Who else listens to their
-   *   data must not keep it.
-   * @param first - bytes of the client that were read already
+   * @param client - must be open, as must `upstream`, since a closed socket emits no more events. Other data listeners
+   *   must not retain the chunks.
+   * @param first - client bytes that were already read
    */
   constructor(client: Socket, upstream: Socket, clock: Clock, first?: Buffer) {
     this.#client = client
@@ -57,7 +59,8 @@ export class Relay implements Drainable {
     this.closed = new Promise((resolve) => {
       let open = 2
       const onClose = (other: Socket) => () => {
-        // After an orderly end of both sides the other closes by itself; anything else must not leave it hanging.
+        // After a clean shutdown in both directions the other socket closes by itself. In any other case it must be
+        // destroyed.
         if (!other.readableEnded || !other.writableEnded) other.destroy()
         if (--open === 0) resolve()
       }
@@ -78,40 +81,42 @@ export class Relay implements Drainable {
     this.#upstream.destroySoon()
   }
 
-  /** Has the system ask both ends whether they are still there, after so much silence. */
+  /** Enables TCP keepalive on both sockets, starting after this much idle time. */
   keepAlive(delayMs: number): void {
     this.#client.setKeepAlive(true, delayMs)
     this.#upstream.setKeepAlive(true, delayMs)
   }
 
-  /** Closes both sides, whatever is under way. */
+  /** Destroys both sockets immediately. */
   cut(): void {
     this.#client.destroy()
     this.#upstream.destroy()
   }
 
-  /** Passes on what one side sends, and then its end. Half of what `pipe()` costs, which has to do with streams of any kind. */
+  /**
+   * Forwards one side's data and then its FIN. Costs half as much as `pipe()`, which must handle any kind of stream.
+   */
   #copy(from: Socket, to: Socket, asked: boolean): void {
     from.on('data', (chunk: Buffer) => {
       this.#asked = asked
       this.#spokeMs = this.#clock.nowMs()
       if (!to.writable) return
       const own = memoryOf(chunk)
-      // Left to the garbage collector it piles up by tens of MB, and has that go over the whole heap many times in a second.
+      // Left to the garbage collector, chunks pile up by tens of MB and trigger many full collections per second.
       const hasRoom = own ? to.write(chunk, (error) => error || own.transfer(0)) : to.write(chunk)
-      // Mostly the system has taken all of it by now.
+      // Usually the kernel has accepted all of the data by now.
       if (hasRoom || to.writableLength === 0) return
       from.pause()
       to.once('drain', () => from.resume())
     })
     const onEnd = () => {
       if (to.readableEnded && isWritten(from) && isWritten(to)) {
-        // Closing tells the end as well, and takes one step instead of three.
+        // Closing also sends a FIN, and takes one step instead of three.
         from.destroy()
         to.destroy()
       } else to.end()
     }
-    // Even a paused socket tells its end, and only once: that may have been while the other side was connected.
+    // Even a paused socket emits 'end', and only once. That may have happened while the other side was connecting.
     if (from.readableEnded) onEnd()
     else from.on('end', onEnd)
     from.resume()
@@ -119,8 +124,8 @@ export class Relay implements Drainable {
 }
 
 /**
- * The memory of a large chunk, to be given back once that is written. Undefined where the chunk is only a part of it: other chunks may
- * share that, as those of TLS do.
+ * Returns the buffer behind a large chunk, so that it can be freed after the write. Undefined if the chunk is only part
+ * of the buffer, which other chunks may share, as with TLS.
  */
 function memoryOf(chunk: Buffer): ArrayBuffer | undefined {
   if (chunk.length < LARGE_BYTES) return undefined
@@ -128,15 +133,15 @@ function memoryOf(chunk: Buffer): ArrayBuffer | undefined {
   return buffer instanceof ArrayBuffer && buffer.byteLength === chunk.length ? buffer : undefined
 }
 
-/** Whether the system has all that was written. On TLS the end is a message of its own, which is still to be written. */
+/** Whether all writes have reached the kernel. False for TLS, which still has to send close_notify. */
 function isWritten(socket: Socket): boolean {
   return socket.writableLength === 0 && !('encrypted' in socket)
 }
 
 /**
- * Resolves when all connections are closed, or when the time is over. Each is closed as soon as it is quiet.
+ * Closes each connection as soon as it is idle. Resolves when all are closed or the timeout expires.
  *
- * @param drainables - returns those that are open now
+ * @param drainables - returns the connections that are currently open
  */
 export async function drain(drainables: () => readonly Drainable[], timeoutMs: number, clock: Clock): Promise<void> {
   const deadline = clock.nowMs() + timeoutMs

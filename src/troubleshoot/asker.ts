@@ -1,5 +1,6 @@
 /**
- * Asks servers of any datacenter with the token of who wants to know. An answer that the token does not get is a fact, too.
+ * Queries the servers of any datacenter with the user's token. A denied or failed query is returned as a result, not
+ * thrown.
  */
 import { HanseError } from '#base'
 import type { ProxiesReply, ProxiesRequest, QueryMeta } from '#codec'
@@ -14,22 +15,22 @@ import {
 import { netError } from '#net'
 import type { Asked } from './facts.ts'
 
-/** What is asked elsewhere than at the endpoints. */
+/** Data sources other than the RPC endpoints. */
 export interface OtherSources {
-  /** The proxies that follow the servers of a datacenter. */
+  /** The proxies that are connected to a datacenter's servers. */
   proxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
-  /** Gateways that servers could not reach, by "host:port", with the error. */
+  /** The errors of gateways that servers could not reach, by "host:port". */
   deadGateways(datacenter: string, caller: CallOptions): Promise<Readonly<Record<string, string>>>
 }
 
-/** One caller's questions. */
+/** Runs queries on behalf of one user. */
 export class Asker {
   readonly datacenter: string
   readonly allowsWithoutIntention: boolean
   readonly #endpoints: Endpoints
   readonly #caller: CallOptions
   readonly #others: OtherSources
-  /** Whether servers hide things from the caller without saying so, as they do from everyone who has no token. */
+  /** Whether servers filter results without flagging them, as they do for anonymous clients. */
   readonly #isNobody: boolean
 
   private constructor(endpoints: Endpoints, caller: CallOptions, others: OtherSources, isNobody: boolean) {
@@ -41,7 +42,7 @@ export class Asker {
     this.#isNobody = isNobody
   }
 
-  /** @throws ACL_NOT_FOUND for a token that there is not */
+  /** @throws ACL_NOT_FOUND for an unknown token */
   static async for(endpoints: Endpoints, caller: CallOptions, others: OtherSources): Promise<Asker> {
     const { enabled, defaultPolicy } = endpoints.acl
     const { authenticated } = await endpoints.rightsOf(caller.token ?? '', caller.remoteAddress)
@@ -72,7 +73,7 @@ export class Asker {
     })
   }
 
-  /** Who may not know what the servers found is told of none. */
+  /** Returns no gateways if the user may not read this information. */
   deadGateways(datacenter: string): Promise<Readonly<Record<string, string>>> {
     return this.#others.deadGateways(datacenter, this.#caller).catch(() => ({}))
   }
@@ -86,7 +87,7 @@ async function answered<T>(ask: () => Promise<Asked<T>>): Promise<Asked<T>> {
   try {
     return await ask()
   } catch (error) {
-    // What is no answer of a server is a fault of ours.
+    // An error that is not a HanseError is a bug, not a server's response.
     if (!(error instanceof HanseError)) throw error
     return { error, isNowhere: netError.is(error, 'NO_PATH_TO_DATACENTER') }
   }

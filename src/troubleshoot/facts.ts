@@ -1,5 +1,5 @@
 /**
- * What is asked about a call, and what is found: the judgement is made of these values alone.
+ * The query about a call and the facts gathered for it. The diagnosis depends only on these values.
  */
 import type {
   CheckServiceNode,
@@ -11,37 +11,37 @@ import type {
 } from '#codec'
 import type { CallRequest } from '#mesh'
 
-/** An answer, or why there is none for this caller. */
+/** A query's result, or its error. */
 export type Asked<T> =
   | {
       readonly value: T
-      /** Whether the caller may not see all of it: what is missing may be there. */
+      /** Whether ACLs may have filtered the result, so that missing items may still exist. */
       readonly isPartial: boolean
     }
   | {
-      /** What the question was refused with. */
+      /** The query's error. */
       readonly error: Error
-      /** Nobody knows the datacenter. */
+      /** Whether the datacenter is unknown. */
       readonly isNowhere: boolean
     }
 
-/** A question without an answer. */
+/** A failed query. */
 export type Refused = Extract<Asked<unknown>, { readonly error: Error }>
 
-/** The value of an answer; without one what is given in its place. */
+/** Returns a query's value, or the fallback if it failed. */
 export function answerOr<T>(asked: Asked<T>, otherwise: T): T {
   return 'value' in asked ? asked.value : otherwise
 }
 
-/** A call between two services. */
+/** The call between two services that is being diagnosed. */
 export interface CallQuestion {
   readonly source: string
   readonly destination: string
-  /** Where the caller is. */
+  /** The caller's datacenter. */
   readonly datacenter: string
-  /** Where the called service is meant to be; empty for wherever the caller's upstream leads. */
+  /** The expected datacenter of the destination; empty to use whatever the caller's upstream resolves to. */
   readonly target: string
-  /** For services that speak HTTP. */
+  /** Used for HTTP services. */
   readonly request: CallRequest
 }
 
@@ -50,7 +50,7 @@ export interface ServiceFacts {
   readonly name: string
   readonly datacenter: string
   readonly instances: Asked<readonly CheckServiceNode[]>
-  /** What speaks for it in the mesh: sidecars, itself where it is connect-native, or a terminating gateway. */
+  /** The service's mesh endpoints: sidecars, connect-native instances or terminating gateways. */
   readonly speakers: Asked<readonly CheckServiceNode[]>
   readonly proxies: Asked<ProxiesReply>
 }
@@ -58,32 +58,32 @@ export interface ServiceFacts {
 /** Mesh gateways by datacenter. */
 export type GatewaysByDatacenter = Readonly<Record<string, readonly CheckServiceNode[] | null>>
 
-/** One place where a call may end. */
+/** One discovery chain target that the call may reach. */
 export interface TargetFacts {
   readonly target: DiscoveryTarget
   readonly service: ServiceFacts
-  /** Those that the target's subset leaves. */
+  /** The instances that match the target's subset. */
   readonly chosen: Asked<readonly CheckServiceNode[]>
   readonly authority: Asked<IndexedCARoots>
-  /** The mesh gateways as the target's datacenter knows them. */
+  /** The mesh gateways as seen from the target's datacenter. */
   readonly gateways: Asked<GatewaysByDatacenter>
-  /** Those about the called service, as its datacenter enforces them. */
+  /** The destination's intentions, as its datacenter enforces them. */
   readonly intentions: Asked<readonly Intention[]>
-  /** What that datacenter answers to whether the caller may connect. */
+  /** The result of that datacenter's intention check for the caller. */
   readonly isAllowed: Asked<boolean>
 }
 
-/** One cluster that the call may go to, with what it fails over to, in order. */
+/** One cluster that the call may be routed to, with its targets in failover order. */
 export interface WayFacts {
   readonly cluster: string
   readonly targets: readonly TargetFacts[]
 }
 
-/** All that is known of a call. */
+/** All facts about a call. */
 export interface CallFacts {
   readonly question: CallQuestion
   readonly nowMs: number
-  /** Whether calls are allowed that no intention is about. */
+  /** Whether a call is allowed if no intention matches. */
   readonly allowsWithoutIntention: boolean
   readonly caller: ServiceFacts
   /** The ID of the caller's upstream, such as `api?dc=dc2`. */
@@ -91,8 +91,8 @@ export interface CallFacts {
   readonly authority: Asked<IndexedCARoots>
   readonly chain: Asked<CompiledDiscoveryChain>
   readonly ways: readonly WayFacts[]
-  /** The mesh gateways as the caller's datacenter knows them. */
+  /** The mesh gateways as seen from the caller's datacenter. */
   readonly gateways: Asked<GatewaysByDatacenter>
-  /** What the servers of the caller's datacenter found when they dialled a gateway, by "host:port"; only failures. */
+  /** The errors that servers in the caller's datacenter got when dialing gateways, by "host:port". */
   readonly deadGateways: Readonly<Record<string, string>>
 }

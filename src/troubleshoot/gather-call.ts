@@ -1,5 +1,5 @@
 /**
- * Gathers what is to be known of a call, from the servers of both datacenters, each question with the caller's token.
+ * Gathers the facts about a call from the servers of both datacenters, using the user's token for every query.
  */
 import type { Clock } from '#base'
 import {
@@ -24,10 +24,10 @@ import {
 } from './facts.ts'
 import { upstreamOf } from './upstream.ts'
 
-/** Of a splitter with more destinations, those with the largest shares are looked at. */
+/** If a splitter has more destinations than this, only those with the largest weights are checked. */
 const MAX_WAYS = 8
 
-/** Gathers the facts of a call. Those that the caller may not see say why. */
+/** Gathers the facts about a call. A fact that the token cannot read holds the error instead. */
 export async function gatherCall(question: CallQuestion, asker: Asker, clock: Clock): Promise<CallFacts> {
   const { source, datacenter } = question
   const [caller, authority, gateways, deadGateways] = await Promise.all([
@@ -61,7 +61,7 @@ interface Way {
   readonly targets: readonly DiscoveryTarget[]
 }
 
-/** Where a chain leads the request: to one cluster, or to each that has a share of them. */
+/** Returns the clusters that a chain routes the request to: one, or each cluster of a traffic split. */
 export function waysOf(chain: CompiledDiscoveryChain, { request }: Pick<CallQuestion, 'request'>): readonly Way[] {
   const nodes = chain.Nodes ?? {}
   const start = seesRequests(chain.Protocol) ? routedNode(chain, request).node : chain.StartNode

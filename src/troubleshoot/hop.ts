@@ -1,8 +1,8 @@
 /**
- * One step on the way of a call, as people are told of it.
+ * One step (hop) in the diagnosis of a call, as shown to the user.
  */
 
-/** What a hop is about, in the order in which a call passes them. */
+/** The subject of a hop, in the order in which a call passes through them. */
 export type HopName =
   | 'registration'
   | 'sidecar'
@@ -13,18 +13,21 @@ export type HopName =
   | 'gateway'
   | 'endpoints'
 
-/** `warning`: it does not keep this call from working. `unknown`: the caller may not see it, or nobody says. */
+/**
+ * `warning`: a problem that does not break this call. `unknown`: the token cannot read the state, or it is not
+ * reported.
+ */
 export type HopState = 'works' | 'warning' | 'broken' | 'unknown'
 
-/** A step on the way of a call. */
+/** One step in the path of a call. */
 export interface Hop {
   readonly Name: HopName
   readonly State: HopState
-  /** What is so. */
+  /** The finding. */
   readonly Text: string
-  /** What to do about it, in words; empty where there is nothing, or the command says it all. */
+  /** Advice on fixing it; empty if there is none or the command is self-explanatory. */
   readonly Hint: string
-  /** The command that mends it, or shows more of it; empty where there is none. */
+  /** A command that fixes it or shows details; empty if there is none. */
   readonly Command: string
 }
 
@@ -39,12 +42,12 @@ export const warning = hopOf('warning')
 export const broken = hopOf('broken')
 export const unknown = hopOf('unknown')
 
-/** Writes a name into a command: whatever it holds, a shell takes it as one word. */
+/** Quotes a name as a single shell word. */
 export function shellWord(text: string): string {
   return /^[\w.,:@%+=/-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 }
 
-/** A number of things: "1 instance", "2 instances". */
+/** Formats a count: "1 instance", "2 instances". */
 export function amount(count: number, what: string): string {
   return `${count} ${what}${count === 1 ? '' : 's'}`
 }

@@ -1,6 +1,6 @@
 /**
- * troubleshoot/: why a call between two services works or does not, and where a service's calls go: facts that operations of all
- * datacenters tell to the caller's token, and pure judgement on them.
+ * troubleshoot/: diagnoses why a call between two services works or fails, and explains how a service's traffic is
+ * routed. Gathers facts from all datacenters with the user's token, then evaluates them with pure functions.
  */
 
 export { Asker } from './asker.ts'

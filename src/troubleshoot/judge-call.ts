@@ -1,5 +1,6 @@
 /**
- * From facts to a verdict: every hop of a call in its order, the first broken one with its cause and what mends it. Pure.
+ * Diagnoses a call from the gathered facts: lists every hop in order, and reports the first broken one with its cause
+ * and fix. Pure.
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
@@ -14,21 +15,21 @@ import { upstreamOf } from './upstream.ts'
 export interface CallDiagnosis {
   readonly Source: string
   readonly Destination: string
-  /** Where the caller is. */
+  /** The caller's datacenter. */
   readonly Datacenter: string
-  /** `unknown`: nothing is seen that is broken, and not all can be seen. */
+  /** `unknown`: nothing visible is broken, but not everything could be checked. */
   readonly Verdict: 'works' | 'broken' | 'unknown'
-  /** In one sentence. */
+  /** A one-sentence summary. */
   readonly Text: string
   readonly Hops: readonly Hop[]
 }
 
-/** Judges a call by all that is known of it. */
+/** Diagnoses a call from its facts. */
 export function judgeCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
   const found = [...callerHops(facts), ...authorityHops(facts), ...chainHops(facts)]
   const Hops = distinct([...found, ...facts.ways.flatMap((way) => wayHops(facts, way))])
-  // What a proxy was told is the consequence of all that comes before.
+  // The proxy's config is a consequence of all earlier hops, so it is checked only if none of them is broken.
   const all = Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...toldHops(facts)]
   const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
   const base = { Source, Destination, Datacenter, Hops: all }
@@ -36,11 +37,11 @@ export function judgeCall(facts: CallFacts): CallDiagnosis {
   if (first.State === 'broken') {
     return { ...base, Verdict: 'broken', Text: `${Source} cannot call ${Destination}: ${first.Text}` }
   }
-  const Text = `whether ${Source} can call ${Destination} is not known: ${first.Text}`
+  const Text = `cannot determine whether ${Source} can call ${Destination}: ${first.Text}`
   return { ...base, Verdict: 'unknown', Text }
 }
 
-/** Several ways may pass the same hop. */
+/** Several clusters may share a hop. */
 function distinct(hops: readonly Hop[]): readonly Hop[] {
   return [...new Map(hops.map((hop) => [hop.Text, hop])).values()]
 }
@@ -68,7 +69,7 @@ function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]):
     return broken('upstream', `${which} has no upstream ${destination}`, upstreamRemedy(question))
   }
   const found = sidecars.flatMap((sidecar) => upstreamOf(sidecar, question) ?? [])[0]
-  if (!found) return works('upstream', `${source} calls ${destination} by its name: its sidecar is transparent`)
+  if (!found) return works('upstream', `${source} calls ${destination} by name, through its transparent proxy`)
   const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = found
   const at = LocalBindSocketPath || formatHostPort(LocalBindAddress || '127.0.0.1', LocalBindPort)
   return works('upstream', `${source} calls ${destination} at ${at}`)
@@ -80,7 +81,7 @@ function upstreamRemedy({ source, destination, datacenter, target }: CallFacts['
   const proxy = JSON.stringify({ proxy: { upstreams: [upstream] } })
   const file = `${source.replaceAll(/[^\w.-]/g, '-')}.json`
   return {
-    Hint: `in the file that ${source} is registered from, give "sidecar_service" the upstream, at a free port: ${proxy}`,
+    Hint: `add the upstream to "sidecar_service" in the service definition of ${source}, with a free port: ${proxy}`,
     Command: `hanse services register ${file}`,
   }
 }
@@ -101,15 +102,15 @@ function authorityHop(datacenter: string, asked: Asked<IndexedCARoots>, nowMs: n
   const { TrustDomain, Roots, ActiveRootID } = asked.value
   const active = (Roots ?? []).find(({ ID }) => ID === ActiveRootID)
   if (!active) {
-    const Hint = 'its servers need connect { enabled = true }; a secondary gets one from its primary'
-    const text = `${datacenter} has no certificate authority, so that no sidecar has a certificate`
+    const Hint = 'its servers need connect { enabled = true }; a secondary gets its CA from the primary'
+    const text = `${datacenter} has no certificate authority, so no sidecar can get a certificate`
     return broken('certificate', text, { Hint, Command: 'hanse federation status' })
   }
   if (Date.parse(active.NotAfter) < nowMs) {
-    const text = `the root certificate of ${datacenter} has ended at ${active.NotAfter}`
+    const text = `the root certificate of ${datacenter} expired at ${active.NotAfter}`
     return broken('certificate', text, { Command: 'hanse federation status' })
   }
-  return works('certificate', `${datacenter} gives certificates of trust domain ${TrustDomain}`)
+  return works('certificate', `${datacenter} issues certificates for trust domain ${TrustDomain}`)
 }
 
 function trustHop(
@@ -132,31 +133,32 @@ function trustHop(
 function chainHops({ question, chain, ways }: CallFacts): readonly Hop[] {
   const { source, destination, target } = question
   const Command = `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}`
-  if (!('value' in chain)) return [unseen('chain', `where calls of ${destination} go`, chain)]
+  if (!('value' in chain)) return [unseen('chain', `the discovery chain of ${destination}`, chain)]
   const targets = ways.flatMap((way) => way.targets)
-  if (targets.length === 0) return [broken('chain', `the config entries of ${destination} lead nowhere`, { Command })]
+  if (targets.length === 0)
+    return [broken('chain', `the config entries of ${destination} resolve to no target`, { Command })]
   if (target !== '' && !targets.some((each) => each.target.Datacenter === target)) {
     const places = [...new Set(targets.map((each) => each.target.Datacenter))].join(', ')
-    const text = `the upstream ${destination} of ${source} leads to ${places}, not to ${target}`
+    const text = `the upstream ${destination} of ${source} resolves to ${places}, not to ${target}`
     return [broken('upstream', text, upstreamRemedy(question))]
   }
   const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(placeOf))].join(', ')
-  const by = `${destination} is called by ${chain.value.Protocol}`
+  const by = `${destination} uses protocol ${chain.value.Protocol}`
   if (chain.value.Default) return [works('chain', `${by} in ${targets[0]?.target.Datacenter}`)]
-  return [works('chain', `${by}; config entries lead to ${ends}`, { Command })]
+  return [works('chain', `${by}; config entries route to ${ends}`, { Command })]
 }
 
 function placeOf({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
   return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Datacenter}`
 }
 
-/** What becomes of calls that go to one cluster: they end at the first target that has a healthy instance. */
+/** Returns the hops for one cluster. Its traffic goes to the first target that has a healthy instance. */
 function wayHops(facts: CallFacts, { targets }: WayFacts): readonly Hop[] {
   const [first] = targets
   if (!first) return []
   const end = targets.find((each) => healthyOf(each).length > 0) ?? first
   if (end === first) return targetHops(facts, end)
-  const text = `${placeOf(first)} has no healthy instance: calls go to ${placeOf(end)} instead`
+  const text = `${placeOf(first)} has no healthy instance: calls fail over to ${placeOf(end)}`
   return [warning('endpoints', text, { Hint: healthHop(first).Text }), ...targetHops(facts, end)]
 }
 
@@ -172,7 +174,7 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
   return [allowed, ...gateways, ...registered, ...proxies, health]
 }
 
-/** Whether the caller's proxy was told what leads there: it sees no more than its own token may. */
+/** Checks that the caller's proxy has received the endpoints. It sees only what its own token may read. */
 function toldHops({ question, caller, upstreamId, ways }: CallFacts): readonly Hop[] {
   const { source, destination } = question
   const proxies = answerOr(caller.proxies, undefined)?.Proxies ?? []
@@ -184,16 +186,20 @@ function toldHops({ question, caller, upstreamId, ways }: CallFacts): readonly H
   const names = new Set(ways.map(({ cluster }) => cluster))
   const lacking = told.find(({ clusters }) => clusters.some(({ Name, Healthy }) => names.has(Name) && Healthy === 0))
   if (lacking) {
-    const text = `the sidecar "${lacking.proxy.ID}" was told of no healthy endpoint of ${destination}, though there are some`
-    const Hint = `its token may see too little: it takes the service identity of ${source}, or service:read and node:read there`
+    const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although some exist`
+    const Hint = `its token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
     return [
       broken('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellWord(source)}` }),
     ]
   }
   const unready = proxies.length > told.length
-  if (unready) return [unknown('endpoints', `not every sidecar of ${source} was told of ${destination} yet`)]
+  if (unready)
+    return [unknown('endpoints', `not every sidecar of ${source} has received the upstream ${destination} yet`)]
   const healthy = told[0]?.clusters.filter(({ Name }) => names.has(Name)).reduce((sum, { Healthy }) => sum + Healthy, 0)
   return [
-    works('endpoints', `the sidecar of ${source} knows ${healthy} healthy endpoint${healthy === 1 ? '' : 's'} for it`),
+    works(
+      'endpoints',
+      `the sidecar of ${source} has ${healthy} healthy endpoint${healthy === 1 ? '' : 's'} for the upstream`,
+    ),
   ]
 }

@@ -1,5 +1,5 @@
 /**
- * Whether intentions let a caller in, which of them decides, and what allows the call.
+ * Diagnoses the intention hop: whether the caller is allowed, which intention decides, and how to allow the call.
  */
 import type { Intention } from '#codec'
 import { authorizeRequest, decide, intentionRules, seesRequests, serviceSpiffeId } from '#mesh'
@@ -7,17 +7,21 @@ import { answerOr, type CallFacts, type TargetFacts } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, works } from './hop.ts'
 import { unseen } from './judge-service.ts'
 
-/** The decision that the called service's sidecar makes about this call. */
+/** Returns the decision that the destination's sidecar makes for this call. */
 export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
   const { source, datacenter, request } = facts.question
   const name = target.Service
   const pair = `${shellWord(source)} ${shellWord(name)}`
   if (!('value' in isAllowed)) return unseen('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
-    const Hint = `which intention decides takes intentions:read on "${name}"`
+    const Hint = `seeing which intention applies requires intentions:read on "${name}"`
     if (isAllowed.value) return works('intention', `${source} may call ${name}`, { Hint })
     if (seesRequests(protocolOf(facts)))
-      return unknown('intention', `${source} may not call ${name} freely, and maybe not at all`, { Hint })
+      return unknown(
+        'intention',
+        `${source} is not allowed to call ${name} at L4; L7 permissions may allow some requests`,
+        { Hint },
+      )
     return broken('intention', `${source} may not call ${name}`, {
       Hint,
       Command: `hanse intention create -replace -allow ${pair}`,
@@ -25,7 +29,7 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   }
   const { intention } = decide(intentions.value, { source, datacenter, defaultAllow: false })
   if (!intention) {
-    if (isAllowed.value) return works('intention', `no intention is about this call, and such calls are allowed`)
+    if (isAllowed.value) return works('intention', `no intention matches this call, and the default policy allows it`)
     const text = `no intention allows ${source} to call ${name}`
     return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
   }
@@ -45,15 +49,15 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
     return broken('intention', `${which} denies it`, remedyOf(intention, source, name))
   }
   if (!seesRequests(protocolOf(facts))) {
-    const text = `${which} judges HTTP requests, and ${name} is called by ${protocolOf(facts)}`
-    const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or allow whole connections`
+    const text = `${which} has L7 permissions, but ${name} uses protocol ${protocolOf(facts)}`
+    const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or use an L4 allow intention`
     return broken('intention', text, { Hint, Command: readCommand(intention) })
   }
   const what = `${request.method} ${request.target}`
-  if (passes) return works('intention', `${which} judges each request, and lets ${what} pass`)
+  if (passes) return works('intention', `${which} has L7 permissions, which allow ${what}`)
   const Hint = intention.JWT
-    ? 'some requests pass with a token (JWT) only'
-    : 'another request may pass: ask with -method and -path'
+    ? 'some requests are allowed only with a JWT'
+    : 'a different request may be allowed: try -method and -path'
   return broken('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
 }
 
@@ -62,16 +66,19 @@ const protocolOf = ({ chain }: CallFacts): string => answerOr(chain, undefined)?
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
 
 const callersOf = ({ SourceName, SourceDatacenter }: Intention): string =>
-  SourceDatacenter === '' ? `"${SourceName}"` : `"${SourceName}" of "${SourceDatacenter}"`
+  SourceDatacenter === '' ? `"${SourceName}"` : `"${SourceName}" in "${SourceDatacenter}"`
 
 const readCommand = ({ DestinationName }: Intention): string =>
   `hanse config read -kind service-intentions -name ${shellWord(DestinationName)}`
 
-/** What allows the call: an intention of exactly this pair, since it comes before all others, in place of the one that is there. */
+/**
+ * Returns the fix: an allow intention for exactly this pair, which takes precedence over all others and replaces an
+ * existing one.
+ */
 function remedyOf(intention: Intention, source: string, name: string) {
   const { SourceName, SourceDatacenter, DestinationName, Meta } = intention
   if (Meta?.['external-source'] === 'kubernetes') {
-    const Hint = `a custom resource makes this intention: change ServiceIntentions of "${DestinationName}" there`
+    const Hint = `this intention is managed by a custom resource: edit the ServiceIntentions for "${DestinationName}" in Kubernetes`
     return { Hint, Command: 'kubectl get serviceintentions --all-namespaces' }
   }
   const isExact = SourceName !== '*' && DestinationName !== '*'

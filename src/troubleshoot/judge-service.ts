@@ -1,26 +1,27 @@
 /**
- * Whether a service is there, whether something speaks for it in the mesh, and whether that has its configuration.
+ * Diagnoses a service: whether it is registered, whether it has a proxy in the mesh, and whether that proxy has its
+ * configuration.
  */
 import type { CheckServiceNode, NodeService, ProxiesReply, ProxyStatus } from '#codec'
 import { type Asked, answerOr, type Refused, type ServiceFacts } from './facts.ts'
 import { amount, broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
 
-/** The check of every node that an agent runs on. */
+/** The check that every node with an agent has. */
 const NODE_CHECK = 'serfHealth'
 
-/** What one writes to a file to register a service with a sidecar. */
+/** A service definition that registers a service with a sidecar. */
 const definitionOf = (name: string) =>
   JSON.stringify({ service: { name, port: 8080, connect: { sidecar_service: {} } } })
 
 function registerRemedy(name: string, datacenter: string) {
   const file = `${name.replaceAll(/[^\w.-]/g, '-')}.json`
   return {
-    Hint: `in ${datacenter}, with its port, write to ${file}: ${definitionOf(name)}`,
+    Hint: `in ${datacenter}, write this to ${file}, with the port of the service: ${definitionOf(name)}`,
     Command: `hanse services register ${file}`,
   }
 }
 
-/** Whether a service has instances, and sidecars for them. Without them nothing more is to be said of it. */
+/** Checks that a service has instances and sidecars. Further checks are pointless without them. */
 export function registrationHops(service: ServiceFacts): readonly Hop[] {
   const { name, datacenter, instances, speakers } = service
   if (!('value' in instances))
@@ -39,25 +40,25 @@ export function registrationHops(service: ServiceFacts): readonly Hop[] {
   return [registered, broken('sidecar', text, registerRemedy(name, datacenter))]
 }
 
-/** What nobody tells the caller. */
+/** Returns the hop for a query that failed. */
 export function unseen(name: Hop['Name'], what: string, { error, isNowhere }: Refused): Hop {
   if (isNowhere)
-    return broken(name, `${what} is not known: no server knows that datacenter`, {
+    return broken(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
       Command: 'hanse catalog datacenters',
     })
-  return unknown(name, `${what} cannot be seen: ${error.message}`)
+  return unknown(name, `cannot check ${what}: ${error.message}`)
 }
 
 function hidden(name: Hop['Name'], what: string, service: string): Hop {
-  const Hint = `it takes service:read on "${service}", and node:read on its node`
-  return unknown(name, `no ${what} can be seen with this token, though there may be some`, { Hint })
+  const Hint = `the token needs service:read on "${service}" and node:read on its node`
+  return unknown(name, `no ${what} is visible with this token, although some may exist`, { Hint })
 }
 
-/** What a proxy does with its configuration, as far as anybody says. */
+/** Whether a proxy is connected to a server, as far as that is known. */
 type Following =
   | { readonly kind: 'follows'; readonly proxy: ProxyStatus }
   | { readonly kind: 'absent' }
-  /** Its agent does not tell, but a check of it finds it listening. */
+  /** Its agent does not report connections, but a health check shows that the proxy is listening. */
   | { readonly kind: 'listens' }
   | { readonly kind: 'unknown'; readonly why: string }
 
@@ -68,7 +69,7 @@ function followingOf({ Node, Service, Checks }: CheckServiceNode, proxies: Asked
   const proxy = (Proxies ?? []).find((each) => each.ID === id && each.Node === node)
   if (proxy) return { kind: 'follows', proxy }
   const silent = (Silent ?? []).map((server) => server.Node)
-  // Where an agent of Consul runs, proxies follow that one.
+  // On a node with a Consul agent, proxies connect to that agent instead.
   const hasOwnAgent =
     (Checks ?? []).some(({ CheckID }) => CheckID === NODE_CHECK) && ![...(Servers ?? []), ...silent].includes(node)
   if ('value' in proxies && !proxies.isPartial && silent.length === 0 && !hasOwnAgent) return { kind: 'absent' }
@@ -77,19 +78,21 @@ function followingOf({ Node, Service, Checks }: CheckServiceNode, proxies: Asked
   )
   if (listens) return { kind: 'listens' }
   if (!('value' in proxies)) return { kind: 'unknown', why: proxies.error.message }
-  if (silent.length > 0) return { kind: 'unknown', why: `${silent.join(', ')} did not say which proxies follow there` }
+  if (silent.length > 0) return { kind: 'unknown', why: `${silent.join(', ')} did not report the connected proxies` }
   return {
     kind: 'unknown',
-    why: hasOwnAgent ? `the agent of ${node} does not tell` : 'it takes the right to read them',
+    why: hasOwnAgent
+      ? `the agent on ${node} does not report its proxies`
+      : 'the token lacks permission to list the proxies',
   }
 }
 
 const isSidecar = ({ Service }: CheckServiceNode) => Service?.Kind === 'connect-proxy'
 
 /**
- * Whether the sidecars of a service have the configuration that the servers made for them.
+ * Checks that a service's sidecars have received and accepted their configuration.
  *
- * @param concerns - whether the call needs a part of their configuration, by its name
+ * @param concerns - whether the call depends on the xDS resource with this name
  */
 export function proxyHops(
   { name, proxies }: ServiceFacts,
@@ -99,7 +102,7 @@ export function proxyHops(
   const sidecars = speakers.filter(isSidecar)
   if (sidecars.length === 0) {
     const isNative = speakers.some(({ Service }) => Service?.Connect.Native)
-    return isNative ? [works('sidecar', `${name} speaks the protocol of the mesh itself, without a sidecar`)] : []
+    return isNative ? [works('sidecar', `${name} is connect-native and needs no sidecar`)] : []
   }
   const found = sidecars.map((sidecar) => ({ sidecar, following: followingOf(sidecar, proxies) }))
   const absent = found.find(({ following }) => following.kind === 'absent')
@@ -112,17 +115,17 @@ export function proxyHops(
     following.kind === 'follows' && hasEnded(following.proxy.CertificateEnds, nowMs) ? [following.proxy] : [],
   )[0]
   if (ended) {
-    const text = `the certificate of sidecar "${ended.ID}" has ended at ${ended.CertificateEnds}`
+    const text = `the certificate of sidecar "${ended.ID}" expired at ${ended.CertificateEnds}`
     return [
       broken('certificate', text, {
-        Hint: 'the log of its server says why there is no new one',
+        Hint: 'check the log of its server for why the certificate was not renewed',
         Command: 'hanse monitor',
       }),
     ]
   }
   const why = found.flatMap(({ following }) => (following.kind === 'unknown' ? [following.why] : []))[0]
   if (why !== undefined)
-    return [...refusals, unknown('sidecar', `whether the sidecar of ${name} runs is not known: ${why}`)]
+    return [...refusals, unknown('sidecar', `cannot determine whether the sidecar of ${name} is running: ${why}`)]
   return [
     ...refusals,
     works(
@@ -138,7 +141,8 @@ export function proxyHops(
 function followingText(name: string, all: readonly Following[]): string {
   const [first] = all
   const who = all.length === 1 ? `the sidecar of ${name}` : `all ${all.length} sidecars of ${name}`
-  if (first?.kind !== 'follows') return `${who} ${all.length === 1 ? 'listens' : 'listen'}, as its check says`
+  if (first?.kind !== 'follows')
+    return `${who} ${all.length === 1 ? 'is listening' : 'are listening'}, according to health checks`
   const { DataPlane, Version, Server } = first.proxy
   const what = DataPlane === 'envoy' ? `Envoy ${Version}`.trim() : 'built-in proxy'
   const at = all.length === 1 && Server !== '' ? `, from server ${Server}` : ''
@@ -147,13 +151,17 @@ function followingText(name: string, all: readonly Following[]): string {
 
 function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
   const id = Service?.Proxy.DestinationServiceID || name
-  return broken('sidecar', `no proxy runs for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
-    Hint: 'start it there; one that runs says in its log why it gets no configuration',
+  return broken('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
+    Hint: 'start it on that node; if it is already running, its log shows why it gets no configuration',
     Command: startCommand(id),
   })
 }
 
-/** The command that starts a sidecar. @param id - of the instance that it speaks for */
+/**
+ * Returns the command that starts a sidecar.
+ *
+ * @param id - the ID of the service instance
+ */
 export function startCommand(id: string): string {
   return `hanse connect proxy -sidecar-for ${shellWord(id)}`
 }
@@ -162,9 +170,9 @@ function refusalHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: s
   return (Refusals ?? []).map(({ Kind, Names, Reason }) => {
     const names = Names ?? []
     const what = [Kind, names.map((each) => `"${each}"`).join(', ')].join(' ').trim()
-    const text = `Envoy "${ID}" on node ${Node} refuses its ${what}: ${Reason}`
-    const Hint = 'it goes on without; change the setting that the reason is about'
-    if (!names.some(concerns)) return warning('sidecar', `${text} (this call does not need it)`, { Hint })
+    const text = `Envoy "${ID}" on node ${Node} rejected its ${what} (NACK): ${Reason}`
+    const Hint = 'Envoy keeps running without this update; fix the setting that the error names'
+    if (!names.some(concerns)) return warning('sidecar', `${text} (this call is not affected)`, { Hint })
     return broken('sidecar', text, { Hint, Command: 'hanse connect status' })
   })
 }
@@ -173,7 +181,7 @@ function hasEnded(time: string, nowMs: number): boolean {
   return time !== '' && Date.parse(time) < nowMs
 }
 
-/** The sidecars of a caller that are looked at: those on nodes that live, or all where none does. */
+/** Returns the caller's sidecars to check: those on healthy nodes, or all of them if no node is healthy. */
 export function livingSpeakers(speakers: readonly CheckServiceNode[]): readonly CheckServiceNode[] {
   const living = speakers.filter(
     ({ Checks }) => !(Checks ?? []).some(({ ServiceID, Status }) => ServiceID === '' && Status === 'critical'),
@@ -181,7 +189,7 @@ export function livingSpeakers(speakers: readonly CheckServiceNode[]): readonly 
   return living.length > 0 ? living : speakers
 }
 
-/** The registration of a sidecar. */
+/** Returns the registration if the instance is a sidecar. */
 export function registrationOf({ Service }: CheckServiceNode): readonly NodeService[] {
   return Service?.Kind === 'connect-proxy' ? [Service] : []
 }

@@ -1,5 +1,5 @@
 /**
- * Whether a call gets to the instances of a target: healthy ones, through mesh gateways where it is in another datacenter.
+ * Diagnoses a target: whether it has healthy instances, and whether the mesh gateways to another datacenter work.
  */
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
@@ -12,27 +12,30 @@ import { upstreamOf } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200
 
-/** Whether proxies call an instance. */
+/** Whether proxies send traffic to an instance. */
 function isHealthy({ Checks }: CheckServiceNode, onlyPassing: boolean): boolean {
   return (Checks ?? []).every(({ Status }) => (onlyPassing ? Status === 'passing' : Status !== 'critical'))
 }
 
-/** The instances of a target that are called. */
+/** Returns the instances of a target that receive traffic. */
 export function healthyOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
   return answerOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
 }
 
-/** Whether a target has somebody who can be called. */
+/** Checks that a target has a healthy instance. */
 export function healthHop(facts: TargetFacts): Hop {
   const { target, chosen, service } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
   const where = `${name} in ${Datacenter}`
   if (!('value' in chosen)) return unseen('endpoints', `the health of ${where}`, chosen)
   if (chosen.value.length === 0) {
-    if (chosen.isPartial) return unknown('endpoints', `the instances of ${where} cannot be seen with this token`)
-    const text = `no instance of ${where} is of subset "${ServiceSubset}" (${Subset.Filter})`
+    if (chosen.isPartial) return unknown('endpoints', `the instances of ${where} are not visible with this token`)
+    const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
     const Command = `hanse config read -kind service-resolver -name ${shellWord(name)}`
-    return broken('endpoints', text, { Hint: 'register instances that fit the filter, or change it', Command })
+    return broken('endpoints', text, {
+      Hint: 'register instances that match the filter, or change the filter',
+      Command,
+    })
   }
   const healthy = healthyOf(facts)
   if (healthy.length > 0) {
@@ -52,14 +55,17 @@ interface Failure {
   readonly Command?: string
 }
 
-/** Why the first instance is not called: what its sidecar only repeats of the service comes last. */
+/**
+ * Explains why the first instance is unhealthy. Alias checks, which only mirror the service's checks, are considered
+ * last.
+ */
 function failureOf(speakers: readonly CheckServiceNode[], applications: readonly CheckServiceNode[]): Failure {
   const [speaker] = speakers
   const id = speaker?.Service?.Proxy.DestinationServiceID
   const own = applications.find(({ Node, Service }) => Node?.Node === speaker?.Node?.Node && Service?.ID === id)
   const failing = [...(own?.Checks ?? []), ...(speaker?.Checks ?? [])].filter(({ Status }) => Status !== 'passing')
   const check = failing.find(({ Type }) => Type !== 'alias') ?? failing[0]
-  if (!check) return { text: 'its checks do not say why' }
+  if (!check) return { text: 'no failing check was found' }
   return failureOfCheck(check, id || speaker?.Service?.ID || '')
 }
 
@@ -75,13 +81,13 @@ function failureOfCheck({ CheckID, Name, Node, Output, ServiceID, Type }: Health
     }
   }
   const said = Output.trim().split('\n')[0]?.slice(0, MAX_OUTPUT_CHARACTERS) || 'nothing'
-  const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} says: ${said}`
+  const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} reports: ${said}`
   const isOfSidecar = ServiceID !== '' && ServiceID !== id
   if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar')) return { text, Hint, Command: startCommand(id) }
-  return { text, Hint: `mend on node ${Node} what the check says` }
+  return { text, Hint: `fix the problem that the check reports on node ${Node}` }
 }
 
-/** Where a mesh gateway is reached, by others or by its own datacenter. */
+/** Returns a mesh gateway's LAN or WAN address. */
 function addressOf({ Node, Service }: CheckServiceNode, side: 'lan' | 'wan'): string {
   const tagged = Service?.TaggedAddresses?.[side]
   const host = tagged?.Address || Service?.Address || Node?.Address || ''
@@ -91,7 +97,7 @@ function addressOf({ Node, Service }: CheckServiceNode, side: 'lan' | 'wan'): st
 const START_GATEWAY =
   'hanse connect proxy -gateway=mesh -register -expose-servers -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443'
 
-/** Whether the mesh gateways on the way are there, as both datacenters know them. */
+/** Checks the mesh gateways on the path, as seen from both datacenters. */
 export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: TargetFacts): readonly Hop[] {
   const { datacenter } = facts.question
   const { Datacenter } = target
@@ -115,9 +121,9 @@ function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string,
   const known = gateways.value[of] ?? []
   const side = of === datacenter ? 'lan' : 'wan'
   if (known.length === 0) {
-    if (gateways.isPartial) return unknown('gateway', `the mesh gateways of ${of} cannot be seen with this token`)
+    if (gateways.isPartial) return unknown('gateway', `the mesh gateways of ${of} are not visible with this token`)
     if ((theirs[of] ?? []).length > 0 && of !== datacenter) {
-      const text = `${datacenter} does not know the mesh gateways that ${of} has`
+      const text = `${datacenter} has not learned the mesh gateways of ${of}`
       return broken('gateway', text, { Command: 'hanse federation status' })
     }
     return broken('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command: START_GATEWAY })
@@ -131,8 +137,8 @@ function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string,
   const answering = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
   const [first] = healthy
   if (answering.length === 0 && first) {
-    const text = `no mesh gateway of ${of} answers ${datacenter}: ${deadGateways[addressOf(first, side)]}`
+    const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
     return broken('gateway', text, { Command: 'hanse federation status' })
   }
-  return works('gateway', `the way leads through the mesh gateways of ${of}: ${names(answering)}`)
+  return works('gateway', `traffic goes through the mesh gateways of ${of}: ${names(answering)}`)
 }

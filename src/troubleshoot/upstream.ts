@@ -1,5 +1,5 @@
 /**
- * Which of a sidecar's upstreams a call goes by, and what chain the sidecar asks for.
+ * Finds the upstream of a sidecar that a call uses, and the discovery chain request that the sidecar makes for it.
  */
 import { foldCase } from '#base'
 import { ConnectProxyConfig, NodeService, type ServiceConfigResponse, Upstream } from '#codec'
@@ -8,7 +8,7 @@ import type { CallQuestion } from './facts.ts'
 
 type Asked = Pick<CallQuestion, 'destination' | 'datacenter' | 'target'>
 
-/** The upstream that names the service where it is meant to be, else one whose chain may lead there. */
+/** Returns the upstream for the service in the expected datacenter, or else one whose chain may resolve there. */
 export function upstreamOf({ Proxy: { Upstreams } }: NodeService, asked: Asked): Upstream | undefined {
   const named = (Upstreams ?? []).filter(
     ({ DestinationName, DestinationPort, DestinationType, DestinationPeer }) =>
@@ -22,7 +22,10 @@ export function upstreamOf({ Proxy: { Upstreams } }: NodeService, asked: Asked):
   return asked.target === '' ? (own ?? named[0]) : (named.find(isIn(asked.target)) ?? own)
 }
 
-/** What the sidecar asks for; one that has no such upstream is taken to call the service by its name. */
+/**
+ * Returns the sidecar's upstream query. A sidecar without such an upstream is assumed to call the service by name
+ * (transparent proxy).
+ */
 export function chainQuestionOf(
   sidecar: NodeService | undefined,
   asked: Asked & Pick<CallQuestion, 'source'>,
@@ -36,6 +39,6 @@ export function chainQuestionOf(
   const upstream = (sidecar && upstreamOf(sidecar, asked)) ?? implied
   const proxy = { ...registered, Proxy: { ...registered.Proxy, Upstreams: [upstream] } }
   const [question] = upstreamQuestions({ datacenter, trustDomain, proxy, defaults })
-  if (!question) throw new TypeError('a service of a datacenter has a chain')
+  if (!question) throw new TypeError('a service upstream must have a discovery chain')
   return question
 }

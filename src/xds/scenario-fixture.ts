@@ -1,6 +1,6 @@
 /**
- * For tests: a recorded scenario, replayed. What was written to the original is written to a datacenter of ours, and what
- * Envoy would be told is put beside what it was told then, both in today's form.
+ * Test fixture: replays a scenario recorded from Consul. It applies the recorded writes to a Hanse datacenter, so that
+ * the generated Envoy resources can be compared with the recorded ones in canonical form.
  */
 import { readFileSync } from 'node:fs'
 import { systemClock } from '#base'
@@ -50,7 +50,11 @@ export const readScenario = (name: string): Scenario => JSON.parse(readFileSync(
 
 const messages = MessageWriter.load()
 
-/** Replays a scenario. @returns what Envoy is told, by kind and name */
+/**
+ * Replays a scenario.
+ *
+ * @returns the generated resources, by type
+ */
 export async function replay(scenario: Scenario, change: Partial<RenderContext> = {}): Promise<ProxyResources> {
   const context: RenderContext = {
     envoy: { version: '', tls: '' },
@@ -96,7 +100,7 @@ async function write({ name, endpoints }: Datacenter, api: string, body: Json): 
       HealthCheck.of({
         ...{ Node: NODE, CheckID: check?.CheckID || `service:${Service.ID}:${index}`, Name: check?.Name ?? '' },
         ...{ ServiceID: Service.ID, ServiceName: Service.Service, Status: check?.Status || 'passing' },
-        // The port at which the agent asks a check, where the sidecar exposes it.
+        // The port that the agent uses for a check if the sidecar exposes it.
         ...{ ExposedPort: 21_500 + index, Definition: HealthCheckDefinition.of(check ?? {}) },
       }),
     )
@@ -115,7 +119,7 @@ async function write({ name, endpoints }: Datacenter, api: string, body: Json): 
   } else throw new Error(`no such input: ${api}`)
 }
 
-/** The record that an agent makes of a definition. */
+/** The catalog record that an agent creates from a service definition. */
 function nodeServiceOf({ Checks: _, Check: __, Connect, ...definition }: AgentServiceDefinition): NodeService {
   const proxy = definition.Proxy ?? ConnectProxyConfig.of()
   const Upstreams = (proxy.Upstreams ?? []).map((each) => ({
@@ -131,7 +135,7 @@ function nodeServiceOf({ Checks: _, Check: __, Connect, ...definition }: AgentSe
   })
 }
 
-/** What the leaders of datacenters tell each other: their mesh gateways. */
+/** Writes the federation states (mesh gateways) that datacenter leaders would replicate to each other. */
 async function tellGateways(datacenters: Federation, names: readonly string[]): Promise<void> {
   for (const Datacenter of names) {
     const MeshGateways = datacenters.of(Datacenter).state.read((tx) =>

@@ -1,8 +1,9 @@
 /**
- * The routes of a mesh gateway beside a server of the first release, which does not work them out for it.
+ * Fallback for a mesh gateway whose server runs the first Hanse release, which does not build proxy configs for
+ * gateways.
  *
- * A gateway may be restarted before its server is: then it gathers itself what such a server says of the datacenter. It knows
- * no subsets there, as gateways of that release did not.
+ * During an upgrade a gateway may be restarted before its server. It then builds its routes itself from the server's
+ * catalog. Subsets are not supported in this mode, as in gateways of that release.
  */
 import { messageOf } from '#base'
 import { clientError, FEDERATION_STATUS, type HttpClient, healthOf } from '#client'
@@ -10,21 +11,31 @@ import { CheckServiceNode, IndexedCARoots, list, map, Node, NodeService, Service
 import { buildGatewayRuleset, buildGatewayService, type MeshGatewayRuleset } from '#mesh'
 import { refuseForeign } from '../foreign-server.ts'
 
-/** Answered by every server of a later release. */
+/** A path that every later release serves. */
 const LATER = '/v1/internal/ready'
-/** The statuses of such a server for the routes of a gateway: it is not registered (404), or is no sidecar (500). */
+/**
+ * The statuses with which a first-release server rejects a request for a gateway's config: not registered (404), or not
+ * a sidecar (500).
+ */
 const REFUSALS: ReadonlySet<unknown> = new Set([404, 500])
-/** How a server without the mesh refuses to name its roots. Any other error says nothing about the datacenter. */
+/**
+ * The error from a server with the mesh disabled when it is asked for its CA roots. Any other error says nothing about
+ * the datacenter.
+ */
 const WITHOUT_MESH = /Connect must be enabled/
 
-/** Whether a question for the routes of a mesh gateway failed because the server is of the first release. */
+/** Whether a request for a mesh gateway's config failed because the server runs the first release. */
 export async function isOfFirstRelease(error: unknown, client: HttpClient, signal: AbortSignal): Promise<boolean> {
   if (!clientError.is(error, 'API_STATUS') || !REFUSALS.has(error.facts['statusCode'])) return false
   refuseForeign(error)
   return (await client.request('GET', LATER, { signal })).status === 404
 }
 
-/** The routes of this moment. @throws as HttpClient.get() */
+/**
+ * Builds the gateway's current config from catalog queries.
+ *
+ * @throws the same errors as HttpClient.get()
+ */
 export async function gatherRoutes(
   service: string,
   client: HttpClient,
@@ -65,7 +76,7 @@ export async function gatherRoutes(
   })
 }
 
-/** Empty for a datacenter without the mesh, which refuses to name its roots: its servers are reached all the same. */
+/** Returns an empty string if the datacenter has the mesh disabled. The gateway still routes to its servers. */
 async function trustDomainOf(client: HttpClient, signal: AbortSignal): Promise<string> {
   try {
     return (await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots }, { signal })).TrustDomain

@@ -1,5 +1,5 @@
 /**
- * What a mesh gateway is to know, followed through the HTTP API of its datacenter's server by blocking queries.
+ * Watches a mesh gateway's proxy config with blocking queries on the HTTP API of a local server.
  */
 import { type Clock, sleep } from '#base'
 import { type HttpClient, segment, valuesOf } from '#client'
@@ -7,15 +7,15 @@ import { MeshGatewayRuleset } from '#mesh'
 import { gatherRoutes, isOfFirstRelease } from './earlier-server.ts'
 import type { GatewaySource } from './mesh-gateway.ts'
 
-/** A question is asked anew this often. */
+/** Wait time of each blocking query. */
 const WAIT = '1m'
-/** How often a server of the first release is asked, which has to be asked for everything. */
+/** Polling interval for a first-release server, from which everything must be fetched each time. */
 const GATHER_MS = 5_000
 
 /**
- * A source that follows the server which `client` talks to. It ends with the first question that fails.
+ * Creates a config source that watches the server behind `client`. The source throws on the first failed request.
  *
- * @param service - the name of the gateway's own service, which need not be registered yet
+ * @param service - the gateway's service name, which need not be registered yet
  */
 export function gatewayFeed(service: string, client: HttpClient, { clock }: { readonly clock: Clock }): GatewaySource {
   const question = { path: `/v1/internal/proxy-snapshot/${segment(service)}`, kind: MeshGatewayRuleset }

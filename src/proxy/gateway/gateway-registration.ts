@@ -1,5 +1,5 @@
 /**
- * The gateway in the catalog: registered with its server's agent, and again whenever the agent has forgotten it.
+ * Registers a gateway with its server's agent, and registers it again whenever the agent has lost the registration.
  */
 import {
   Backoff,
@@ -15,31 +15,31 @@ import {
 import { type HttpClient, segment } from '#client'
 
 const LOOK_AGAIN_MS = 5_000
-/** Other datacenters find the gateway by its registration, so an agent that starts beside it is asked again soon. */
+/** Other datacenters find the gateway by its registration, so retry quickly while the agent is starting. */
 const RETRY: BackoffLimits = { minMs: 50, maxMs: 5_000 }
 
 /** The name, ID and addresses that a gateway is registered with. */
 export interface RegistrationOptions {
   readonly service: string
   readonly id: string
-  /** Where the gateway listens, as its own datacenter reaches it. */
+  /** The gateway's address within its own datacenter. */
   readonly lan: HostPort
-  /** As other datacenters reach it. */
+  /** The gateway's address for other datacenters. */
   readonly wan: HostPort
-  /** Marks it for the traffic between servers of different datacenters. */
+  /** Whether the gateway carries server-to-server traffic (WAN federation). */
   readonly exposeServers: boolean
 }
 
-/** What differs between gateways that are registered. */
+/** Optional settings of a gateway registration. */
 export interface GatewayTraits {
-  /** `mesh-gateway` unless said. */
+  /** Defaults to `mesh-gateway`. */
   readonly kind?: string
-  /** How long it may fail until it is taken out of the catalog. */
+  /** How long the check may be critical before the gateway is deregistered. */
   readonly deregisterAfter?: string
   readonly config?: Readonly<Record<string, unknown>>
 }
 
-/** What an agent is told of a gateway that it registers. */
+/** Returns the service definition that registers a gateway with an agent. */
 export function gatewayDefinition(
   { service, id, lan, wan, exposeServers }: RegistrationOptions,
   { kind = 'mesh-gateway', deregisterAfter = '6h', config }: GatewayTraits = {},
@@ -64,7 +64,7 @@ export function gatewayDefinition(
   }
 }
 
-/** Keeps a gateway in the catalog for as long as it runs. */
+/** Keeps a gateway registered in the catalog while it runs. */
 export class GatewayRegistration {
   readonly #options: RegistrationOptions
   readonly #dependencies: {
@@ -89,7 +89,7 @@ export class GatewayRegistration {
     this.#running = this.#run()
   }
 
-  /** Stops looking after the registration and takes it back, if the agent answers. */
+  /** Stops maintaining the registration and deregisters the gateway, if the agent is reachable. */
   async stop(): Promise<void> {
     this.#stop.abort(new Error('the gateway is stopping'))
     await this.#running
@@ -98,7 +98,7 @@ export class GatewayRegistration {
     try {
       await client.expect('PUT', `/v1/agent/service/deregister/${segment(this.#options.id)}`, { timeoutMs: 2_000 })
     } catch (error) {
-      log.warn('the gateway could not be deregistered', { error: messageOf(error) })
+      log.warn('failed to deregister the gateway', { error: messageOf(error) })
     }
   }
 
@@ -120,14 +120,14 @@ export class GatewayRegistration {
       } catch (error) {
         if (signal.aborted) return
         if (backoff.failures === 0) {
-          log.warn('the gateway could not be registered, trying again', { error: messageOf(error) })
+          log.warn('failed to register the gateway, retrying', { error: messageOf(error) })
         }
         await backoff.pause(signal)
       }
     }
   }
 
-  /** Whether the agent holds what this process registered; the registration of an earlier one is replaced. */
+  /** Whether the agent has this process's registration. A registration from an earlier process is replaced. */
   async #isThere(signal: AbortSignal): Promise<boolean> {
     if (!this.#registered) return false
     const { client } = this.#dependencies

@@ -1,6 +1,6 @@
 /**
- * Listens on an address that the host may get only later, such as a floating IP or that of a tunnel. Node cannot set
- * IP_FREEBIND, so binding is retried. Once bound, the socket outlives a removal and return of the address.
+ * Listens on an address that the host may acquire only later, such as a floating IP or a tunnel address. Node cannot
+ * set IP_FREEBIND, so binding is retried. Once bound, the socket survives the address being removed and added again.
  */
 import type { Server } from 'node:net'
 import { type Clock, codeOf, formatHostPort, type HostPort, type Logger, messageOf, sleep } from '#base'
@@ -14,7 +14,7 @@ interface Dependencies {
   readonly signal: AbortSignal
 }
 
-/** Resolves when the server listens, or the signal is aborted. Logs each reason for a failure once. */
+/** Resolves when the server is listening or the signal aborts. Logs each distinct failure once. */
 export async function listenWhenAvailable(
   server: Server,
   at: HostPort & { readonly setting: string },

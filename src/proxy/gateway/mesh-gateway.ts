@@ -1,9 +1,9 @@
 /**
- * The built-in mesh gateway: the data path, fed with routes by whoever knows the datacenter.
+ * The built-in mesh gateway: connects the SNI data path to a source of proxy configs.
  *
- * A source gives rulesets, one after another. The first one opens the port: whoever can connect is passed on, so a load
- * balancer or a health check that finds the port open may send callers. When the source fails, the last good routes stay in
- * use and it is asked again, after growing pauses: a gateway must outlive its servers' restarts.
+ * The gateway starts listening only after the first config has arrived, so an open port tells a load balancer or health
+ * check that it is ready. If the source fails, the last good routes stay in use and the source is retried with backoff,
+ * so that the gateway survives server restarts.
  */
 import {
   aborted,
@@ -21,22 +21,22 @@ import { refuseForeign } from '../foreign-server.ts'
 import { routesFor } from './routes.ts'
 import { SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
-/** Gives a ruleset now and at every change, until the signal is aborted; throws when it cannot. */
+/** Yields the current proxy config and each change until the signal aborts. Throws on failure. */
 export type GatewaySource = (signal: AbortSignal) => AsyncIterable<MeshGatewayRuleset>
 
-/** A server that starts answers within moments; one that is away for long is not asked all the time. */
+/** Retries quickly for a server that is starting, and backs off during a longer outage. */
 const SOURCE_RETRY: BackoffLimits = { minMs: 50, maxMs: 2_000 }
 
-/** The options of the data path, and where its routes come from. */
+/** Options of the data path, and the source of its routes. */
 export interface MeshGatewayOptions extends SniGatewayOptions {
   readonly source: GatewaySource
 }
 
-/** How up to date the routes of a gateway are. */
+/** Whether a gateway's routes are up to date. */
 export interface MeshGatewayStatus {
-  /** Whether any ruleset has arrived; before that it does not listen. */
+  /** Whether a proxy config has arrived. The gateway does not listen before that. */
   readonly ready: boolean
-  /** Why the source does not deliver now; undefined while it does. */
+  /** The source's current error; undefined while it works. */
   readonly sourceError: string | undefined
   readonly updates: number
 }
@@ -60,9 +60,10 @@ export class MeshGateway {
   }
 
   /**
-   * Follows the source, and listens as soon as it has the first routes. Resolves once it listens, or was closed before that.
+   * Starts watching the source, and listens once the first routes arrive. Resolves when the gateway is listening or has
+   * been closed.
    *
-   * @throws LISTEN_IN_USE, LISTEN_FAILED; SERVER_WITHOUT_PROXIES when the source will never give any
+   * @throws LISTEN_IN_USE, LISTEN_FAILED; SERVER_WITHOUT_PROXIES if the source can never provide routes
    */
   async start(): Promise<void> {
     const { signal } = this.#stop
@@ -75,18 +76,18 @@ export class MeshGateway {
     return { ready: this.#updates > 0, sourceError: this.#sourceError, updates: this.#updates }
   }
 
-  /** Takes no more connections, and resolves when those that are open have ended, or when the time is over. */
+  /** Stops accepting connections, and resolves when the open ones have closed or the timeout expires. */
   drain(timeoutMs: number): Promise<void> {
     return this.gateway.drain(timeoutMs)
   }
 
-  /** Stops following, stops listening and cuts every connection. */
+  /** Stops watching and listening, and destroys all connections. */
   async close(): Promise<void> {
     this.#stop.abort()
     await this.gateway.close()
   }
 
-  /** Ends with this gateway. */
+  /** Watches the source until the gateway closes. */
   #follow(): Promise<void> {
     const { signal } = this.#stop
     return follow(() => this.#options.source(signal), {
@@ -104,9 +105,9 @@ export class MeshGateway {
         if (this.#updates === 0) refuseForeign(error)
         this.#sourceError = messageOf(error)
         const routes = this.#updates > 0 ? 'last good' : 'none yet'
-        this.#log.warn('routes are not updated', { routes, error: this.#sourceError })
+        this.#log.warn('failed to update routes', { routes, error: this.#sourceError })
       },
-      onRecovery: () => this.#log.info('routes are updated again'),
+      onRecovery: () => this.#log.info('route updates resumed'),
     })
   }
 }

@@ -1,70 +1,82 @@
 /**
- * A connection through the mesh gateway, step by step: the client's hello is read, an endpoint connected, and bytes are passed on.
+ * State machine for one connection through the mesh gateway: read the ClientHello, connect to an endpoint, then relay
+ * bytes.
  *
- * The steps have neither promises nor timers of their own, because clients may make thousands of connections in a second. The
- * gateway calls `look()` instead, for as long as that has something to do.
+ * The steps use no promises or timers of their own, because clients may open thousands of connections per second.
+ * Instead, the gateway calls `look()` periodically for as long as a timeout can apply.
  *
- * Sets and Maps hold this and not the sockets: the garbage collector may come late to what one of them once held, and with
- * sockets in them it costs a gateway a tenth of its CPU.
+ * Sets and Maps hold this object rather than the sockets. The garbage collector may be slow to free what a collection
+ * once held, and with sockets in them that costs a gateway a tenth of its CPU.
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, type HostPort, messageOf, networkOf } from '#base'
 import { type ClientHello, KEEPALIVE_DELAY_MS, parseClientHello, tcpFailure, tcpTimeout } from '#net'
 import { type Drainable, Relay } from '../relay.ts'
 
-/** How long each step of a new connection may take. */
+/** Timeouts for the steps of a new connection. */
 export interface StepLimits {
-  /** Until a client goes on: time for the hello, for all endpoints, and what a server gives the handshake. */
+  /**
+   * Until the client continues its handshake. Covers the ClientHello, all connect attempts, and the server's handshake
+   * time.
+   */
   readonly handshakeTimeoutMs: number
-  /** For the whole ClientHello. */
+  /** For receiving the complete ClientHello. */
   readonly peekTimeoutMs: number
-  /** For one endpoint. */
+  /** For connecting to one endpoint. */
   readonly connectTimeoutMs: number
-  /** For all endpoints of a connection together. */
+  /** For all connect attempts together. */
   readonly totalConnectTimeoutMs: number
 }
 
-/** The gateway as its connections see it. Each `on…` comes at most once for a connection, and `onEnd` in any case. */
+/**
+ * The gateway's interface for its connections. Each callback runs at most once per connection, and `onEnd` always runs.
+ */
 export interface Passage<C> {
   readonly clock: Clock
   readonly limits: StepLimits
-  /** The gateway answers with `pass()` or `cut()`. */
+  /** The gateway must respond by calling `pass()` or `cut()`. */
   onHello(connection: C, sni: string | undefined, hello: Buffer): void
   onConnected(connection: C, upstream: Socket): void
-  /** The client has spoken again since it was passed on. Whether that made sense is for the server to say, by closing. */
+  /**
+   * The client has sent more data after the ClientHello was forwarded. The server validates that data, and closes the
+   * connection if it is invalid.
+   */
   onWentOn(connection: C): void
-  /** The gateway answers with `cut()`, as it does to `onNoEndpoint`. */
+  /** The gateway must respond by calling `cut()`, as it must for `onNoEndpoint`. */
   onFault(connection: C, reason: 'no client hello' | 'no handshake in time', detail?: string): void
-  /** @param reason - why the last one failed */
+  /** @param reason - why the last attempt failed */
   onNoEndpoint(connection: C, reason: string): void
-  /** @param upstream - where bytes were passed on, if they were */
+  /** @param upstream - the endpoint's socket, if the connection was relayed */
   onEnd(connection: C, upstream: Socket | undefined): void
 }
 
 type Step = 'hello' | 'connecting' | 'handshake' | 'went on' | 'kept alive' | 'ended'
 
-/** The attempts to reach an endpoint. */
+/** The state of the connect attempts. */
 interface Attempts {
-  /** Those that are still to be tried. */
+  /** The endpoints that have not been tried yet. */
   readonly left: HostPort[]
   readonly untilMs: number
   current?: { readonly at: HostPort; readonly socket: Socket; readonly sinceMs: number; readonly timeoutMs: number }
 }
 
 const NO_BYTES = Buffer.alloc(0)
-/** 'close' follows an error, and is what counts. */
+/** Errors are ignored because a 'close' event always follows. */
 const ignore = () => {}
 
-/** From its acceptance until both of its sides are closed. `T` is what the gateway notes of it once it has a route. */
+/**
+ * One connection, from accept until both sides are closed. `T` is the data that the gateway attaches once the
+ * connection has a route.
+ */
 export class PassedConnection<T> implements Drainable {
-  /** Whose places it takes. */
+  /** The client's network, which the connection counts against for per-network limits. */
   readonly network: string
   readonly sinceMs: number
   routed: T | undefined
   readonly #passage: Passage<PassedConnection<T>>
   #step: Step = 'hello'
   #client: Socket | undefined
-  /** What the client has sent, until it is passed on. */
+  /** The client's data, buffered until it is forwarded. */
   #first: Buffer = NO_BYTES
   #attempts: Attempts | undefined
   #relay: Relay | undefined
@@ -87,12 +99,12 @@ export class PassedConnection<T> implements Drainable {
     })
   }
 
-  /** Undefined at the end. */
+  /** Undefined after the connection has closed. */
   get client(): Socket | undefined {
     return this.#client
   }
 
-  /** Until bytes are passed on, a call counts as in progress. */
+  /** A connection counts as active until relaying has started. */
   get quiet(): boolean {
     return this.#relay?.quiet ?? false
   }
@@ -101,7 +113,7 @@ export class PassedConnection<T> implements Drainable {
     this.#relay?.end()
   }
 
-  /** Closes both sides, whatever is under way. */
+  /** Destroys both sides immediately. */
   cut(): void {
     this.#step = 'ended'
     this.#client?.destroy()
@@ -109,7 +121,7 @@ export class PassedConnection<T> implements Drainable {
     this.#relay?.cut()
   }
 
-  /** Tries these endpoints in their order, and passes the connection on to the first that answers. */
+  /** Tries the endpoints in order, and relays the connection to the first that accepts. */
   pass(endpoints: readonly HostPort[], reasonIfNone: string): void {
     const { clock, limits } = this.#passage
     this.#step = 'connecting'
@@ -117,11 +129,15 @@ export class PassedConnection<T> implements Drainable {
     this.#tryNext(this.#attempts, reasonIfNone)
   }
 
-  /** Ends a step that has taken too long. @returns whether it has to be looked at again */
+  /**
+   * Enforces the timeout of the current step.
+   *
+   * @returns whether the connection must be checked again
+   */
   look(nowMs: number): boolean {
     const { handshakeTimeoutMs, peekTimeoutMs } = this.#passage.limits
     if (this.#step === 'went on') {
-      // Eight calls of the system, which a connection that has ended by now is spared.
+      // Deferred because enabling keepalive takes eight system calls, which short-lived connections can skip.
       this.#relay?.keepAlive(KEEPALIVE_DELAY_MS)
       this.#step = 'kept alive'
     }
@@ -129,7 +145,7 @@ export class PassedConnection<T> implements Drainable {
     const attempts = this.#attempts
     if (nowMs - this.sinceMs >= handshakeTimeoutMs) this.#passage.onFault(this, 'no handshake in time')
     else if (this.#step === 'hello' && nowMs - this.sinceMs >= peekTimeoutMs) {
-      this.#passage.onFault(this, 'no client hello', `it was not complete in ${peekTimeoutMs} ms`)
+      this.#passage.onFault(this, 'no client hello', `the ClientHello was not complete within ${peekTimeoutMs} ms`)
     } else if (attempts?.current && nowMs - attempts.current.sinceMs >= attempts.current.timeoutMs) {
       const { at, socket, timeoutMs } = attempts.current
       socket.destroy()
@@ -160,14 +176,14 @@ export class PassedConnection<T> implements Drainable {
     if (hello.complete) this.#passage.onHello(this, hello.sni, this.#first)
   }
 
-  /** Who leaves before a single byte has only looked whether the port is open. */
+  /** A client that disconnects before sending a byte was only checking that the port is open. */
   #clientLeft(): void {
     if (this.#step !== 'hello') return
     if (this.#first.length === 0 || this.#client?.destroyed) this.cut()
-    else this.#passage.onFault(this, 'no client hello', `the client left after ${this.#first.length} bytes`)
+    else this.#passage.onFault(this, 'no client hello', `the client disconnected after ${this.#first.length} bytes`)
   }
 
-  /** @param reason - why the attempt before has failed */
+  /** @param reason - why the previous attempt failed */
   #tryNext(attempts: Attempts, reason: string): void {
     if (this.#step !== 'connecting' || this.#client?.destroyed) return
     const { clock, limits } = this.#passage
@@ -186,14 +202,14 @@ export class PassedConnection<T> implements Drainable {
         if (this.#attempts?.current?.socket === socket) this.#tryNext(attempts, tcpFailure(at, error).message)
       })
     } catch (error) {
-      // No such address can be.
+      // The address is invalid.
       this.#tryNext(attempts, messageOf(error))
     }
   }
 
   #connected(upstream: Socket): void {
     const client = this.#client
-    // The end of the connection, which follows, closes the other side.
+    // The client's close event follows and closes the other side.
     if (client === undefined || client.destroyed) return
     this.#step = 'handshake'
     this.#attempts = undefined

@@ -1,7 +1,5 @@
 /**
- * Which name leads where: the route table of a mesh gateway, made from its ruleset, and the look-up.
- *
- * Pure.
+ * A mesh gateway's SNI route table: built from its proxy config, and matched against connections. Pure.
  *
  * Source: docs/protocol/federation.md §6 (routes), §7 (names).
  */
@@ -9,28 +7,28 @@ import { formatHostPort, type HostPort } from '#base'
 import { datacenterSni, type MeshGatewayRuleset, type RulesetEndpoint, serverSni } from '#mesh'
 import { proxyError } from '../errors.ts'
 
-/** Names in one table, exact ones and wildcards together. */
+/** Maximum number of exact and wildcard routes in one table. */
 export const MAX_ROUTES = 100_000
 
-/** All names with one or more labels in front of `suffix`, which begins with a dot. */
+/** Matches any name with one or more labels before `suffix`, which starts with a dot. */
 export interface WildcardRoute {
   readonly suffix: string
   readonly endpoints: readonly HostPort[]
 }
 
-/** Where each name leads: exact names, and all names that end alike. */
+/** Endpoints by SNI: exact names and wildcard suffixes. */
 export interface SniRoutes {
   readonly exact: ReadonlyMap<string, readonly HostPort[]>
   readonly wildcards: readonly WildcardRoute[]
-  /** The names of routes that lead to other datacenters, with these. */
+  /** The remote datacenter of each route that leaves this datacenter, by route name. */
   readonly elsewhere?: ReadonlyMap<string, string>
 }
 
-/** A route that was found; `name` is the exact name, or `*` and the suffix. */
+/** A matched route. `name` is the exact name, or `*` followed by the suffix. */
 export interface GatewayRoute {
   readonly name: string
   readonly endpoints: readonly HostPort[]
-  /** The datacenter that it leads to, where that is another one. */
+  /** The destination datacenter, if it is remote. */
   readonly datacenter: string | undefined
 }
 
@@ -38,11 +36,11 @@ export interface GatewayRoute {
 export const NO_ROUTES: SniRoutes = { exact: new Map(), wildcards: [] }
 
 /**
- * The route table of a mesh gateway.
+ * Builds a mesh gateway's route table.
  *
- * Own datacenter: `server.<dc>.<domain>` (any server, for the first join), `<node>.server.<dc>.<domain>`, and the SNI of
- * each service and subset. Other datacenters: the same server names and everything under `<dc>.internal.<trust domain>`, to
- * their gateways.
+ * Local datacenter: `server.<dc>.<domain>` (any server, for the first join), `<node>.server.<dc>.<domain>`, and the SNI
+ * of each service and subset. Remote datacenters: the same server names and everything under `<dc>.internal.<trust
+ * domain>`, routed to their gateways.
  */
 export function routesFor(ruleset: MeshGatewayRuleset): SniRoutes {
   const { Datacenter, Domain, TrustDomain, Servers, Services, OtherDatacenters } = ruleset
@@ -75,7 +73,7 @@ function healthy(endpoints: readonly RulesetEndpoint[]): readonly HostPort[] {
   return endpoints.flatMap(({ Healthy, Address, Port }) => (Healthy ? [{ host: Address, port: Port }] : []))
 }
 
-/** A table made ready for look-ups. */
+/** A route table indexed for lookups. */
 export class Routes {
   readonly #exact: ReadonlyMap<string, readonly HostPort[]>
   readonly #wildcards: ReadonlyMap<string, readonly HostPort[]>
@@ -90,7 +88,7 @@ export class Routes {
     this.#wildcards = new Map(table.wildcards.map(({ suffix, endpoints }) => [suffix.toLowerCase(), endpoints]))
   }
 
-  /** The route of a name: the exact one, else the wildcard with the longest suffix. `sni` in lower case. */
+  /** Returns the exact route for a name, or else the wildcard with the longest suffix. `sni` must be lower case. */
   match(sni: string): GatewayRoute | undefined {
     const exact = this.#exact.get(sni)
     if (exact) return this.#found(sni, exact)
@@ -107,7 +105,7 @@ export class Routes {
   }
 }
 
-/** Endpoints as text, for logs. */
+/** Formats endpoints for logs. */
 export function endpointTexts(endpoints: readonly HostPort[]): string[] {
   return endpoints.map(({ host, port }) => formatHostPort(host, port))
 }

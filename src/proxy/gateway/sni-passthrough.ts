@@ -1,13 +1,14 @@
 /**
- * The data path of the built-in mesh gateway: reads the name a TLS client asks for, and passes the connection on.
+ * The data path of the built-in mesh gateway: reads the SNI from a TLS ClientHello and forwards the connection (TLS
+ * passthrough).
  *
- * TLS is never ended here: the gateway sees the ClientHello and then bytes. Routes come from outside and may be replaced
- * at any time; connections that are open stay where they are. A connection for a name without a route is
- * closed, counted, and logged at a limited rate because strangers can cause it.
+ * The gateway never terminates TLS. Routes may be replaced at any time, which does not affect open connections. A
+ * connection whose SNI has no route is closed, counted and logged. Logging is rate limited because unauthenticated
+ * clients can trigger it.
  *
- * Anyone may send a ClientHello, and each one that is passed on takes a place at a server behind the gateway. Until the
- * client has spoken again after that, as it does to go on with the handshake, its connection is one of the pending ones,
- * of which there may be few.
+ * Anyone can send a ClientHello, and each forwarded one occupies a connection slot on a server behind the gateway. A
+ * connection therefore counts as pending until the client continues the handshake, and pending connections have a low
+ * limit.
  *
  * Source: docs/protocol/federation.md §6.
  */
@@ -35,13 +36,16 @@ import { type Passage, PassedConnection, type StepLimits } from './passed-connec
 import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
-/** How many connections a gateway carries, and how long each step of a new one may take. */
+/** A gateway's connection limits and timeouts. */
 export interface GatewayLimits extends StepLimits {
-  /** Connections whose client has gone on with the handshake. At the limit the address with the most gives up its oldest. */
+  /**
+   * Maximum number of connections whose client has continued the handshake. At the limit, the address with the most
+   * connections loses its oldest.
+   */
   readonly connections: number
-  /** Connections whose client has not gone on with the handshake yet. */
+  /** Maximum number of connections whose client has not continued the handshake yet. */
   readonly pendingConnections: number
-  /** Endpoints tried for one connection. */
+  /** Maximum number of endpoints tried per connection. */
   readonly attempts: number
 }
 
@@ -55,17 +59,17 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   attempts: 5,
 }
 
-/** Where a gateway listens, and the limits and dependencies that are not to be the usual ones. */
+/** A gateway's listen addresses, with optional overrides of its limits and dependencies. */
 export interface SniGatewayOptions {
   readonly host: string
   readonly port: number
-  /** Further addresses to listen at. */
+  /** Additional addresses to listen on. */
   readonly alsoAt?: readonly HostPort[]
-  /** Further addresses that this host may not have yet, or ever. Binding them is retried until it succeeds. */
+  /** Additional addresses that this host may not have yet, or ever. Binding them is retried until it succeeds. */
   readonly whenAvailable?: readonly HostPort[]
-  /** The setting that chose the port, for errors. */
+  /** The name of the setting that chose the port, for error messages. */
   readonly setting?: string
-  /** Addresses under which others reach this gateway: never a destination, or a connection would run in circles. */
+  /** The gateway's advertised addresses. They are never used as a destination, which would cause a forwarding loop. */
   readonly ownAddresses?: readonly HostPort[]
   readonly limits?: Partial<GatewayLimits>
   readonly clock?: Clock
@@ -74,7 +78,7 @@ export interface SniGatewayOptions {
   readonly metrics?: Metrics
 }
 
-/** What went through one route since the start. */
+/** Counters for one route since startup. */
 export interface RouteCounters {
   connections: number
   active: number
@@ -83,30 +87,30 @@ export interface RouteCounters {
   bytesToClient: number
 }
 
-/** What the gateway notes of a connection that has a route. */
+/** The data attached to a routed connection. */
 interface Routed {
   readonly sni: string
   readonly route: GatewayRoute
-  /** Those of the route that are tried. */
+  /** The route's endpoints that are tried. */
   readonly endpoints: readonly HostPort[]
-  /** Of its ClientHello. */
+  /** The first bytes of the ClientHello, for loop detection. */
   readonly beginning: string
   readonly counters: RouteCounters
 }
 
 type Connection = PassedConnection<Routed>
 
-/** How often new connections are looked at: their time limits are kept to within this. */
+/** How often the timeouts of new connections are checked, which is also their precision. */
 const LOOK_MS = 250
-/** Clients choose the server names by which log lines are told apart. */
+/** Bounded because log lines are keyed by SNI, which clients choose. */
 const MAX_LOG_SUBJECTS = 16
-/** Headers of record and message, version, and 32 random bytes. */
+/** Record header, handshake header, version, and 32 random bytes. */
 const RANDOM_END = 5 + 4 + 2 + 32
 const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
 
-/** Passes TLS connections on by the name that the client asks for. */
+/** Forwards TLS connections by SNI. */
 export class SniGateway {
-  /** What goes to other datacenters. */
+  /** Traffic to other datacenters. */
   readonly traffic = new TrafficCounters()
   readonly #options: SniGatewayOptions
   readonly #limits: GatewayLimits
@@ -122,13 +126,13 @@ export class SniGateway {
   readonly #open = new Set<Connection>()
   readonly #pending: PendingPlaces<Connection>
   readonly #places: FairPlaces<Connection>
-  /** The beginnings of the ClientHellos of open connections, by which one that comes back here is known. */
+  /** The first bytes of the ClientHellos of open connections, used to detect a connection that loops back. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
   #routes = new Routes(NO_ROUTES)
-  /** Set while there are connections to look at. */
+  /** Set while any connection has a timeout to check. */
   #looking: Timer | undefined
-  /** Where it listens: needed at each connection, and the system takes longer to tell it than a route to be found. */
+  /** Cached because every connection needs it, and the system call takes longer than a route lookup. */
   #address: HostPort
 
   constructor(options: SniGatewayOptions) {
@@ -155,7 +159,11 @@ export class SniGateway {
     this.#late = new Map((options.whenAvailable ?? []).map((at) => [create(), at]))
   }
 
-  /** At all addresses, or at none. @throws LISTEN_IN_USE, LISTEN_FAILED */
+  /**
+   * Listens on all addresses, or on none if one fails.
+   *
+   * @throws LISTEN_IN_USE, LISTEN_FAILED
+   */
   async listen(): Promise<void> {
     const { host, port, setting = 'gateway port' } = this.#options
     try {
@@ -183,20 +191,20 @@ export class SniGateway {
     return this.#address
   }
 
-  /** Connections that are open now, on either side. */
+  /** The number of connections with at least one side open. */
   get connectionCount(): number {
     return this.#open.size
   }
 
-  /** Counters by route name, for those that were ever used and are still in the table or have connections. */
+  /** Counters by route name, for routes that have been used and are still in the table or have open connections. */
   get counters(): ReadonlyMap<string, Readonly<RouteCounters>> {
     return this.#counters
   }
 
   /**
-   * Replaces the route table for connections to come.
+   * Replaces the route table for new connections.
    *
-   * @throws GATEWAY_TOO_MANY_ROUTES; the old table then stays
+   * @throws GATEWAY_TOO_MANY_ROUTES, in which case the old table stays in use
    */
   setRoutes(table: SniRoutes): void {
     this.#routes = new Routes(table)
@@ -206,14 +214,14 @@ export class SniGateway {
     }
   }
 
-  /** Takes no more connections, and resolves when those that are open have ended, or when the time is over. */
+  /** Stops accepting connections, and resolves when the open ones have closed or the timeout expires. */
   async drain(timeoutMs: number): Promise<void> {
     this.#closing.abort()
     for (const server of this.#servers) server.close()
     await drain(() => [...this.#open], timeoutMs, this.#clock)
   }
 
-  /** Stops listening and cuts every connection. */
+  /** Stops listening and destroys all connections. */
   async close(): Promise<void> {
     this.#closing.abort()
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())))
@@ -243,7 +251,7 @@ export class SniGateway {
 
   #route(connection: Connection, sni: string | undefined, hello: Buffer): void {
     const route = sni === undefined ? undefined : this.#routes.match(sni)
-    // No two connections begin with the same random bytes: one that does has come back here, from gateway to gateway.
+    // No two connections have the same ClientHello random, so a duplicate has looped back through other gateways.
     const beginning = hello.toString('latin1', 0, RANDOM_END)
     if (sni === undefined) this.#refuse(connection, 'no server name')
     else if (route === undefined) this.#refuseForNow(connection, 'no route', sni)
@@ -251,7 +259,7 @@ export class SniGateway {
     else this.#pass(connection, sni, route, beginning)
   }
 
-  /** Has the route's endpoints tried in random order. */
+  /** Tries the route's endpoints in random order. */
   #pass(connection: Connection, sni: string, route: GatewayRoute, beginning: string): void {
     this.#hellos.add(beginning)
     const counters = this.#countersOf(route)
@@ -259,7 +267,7 @@ export class SniGateway {
     const others = route.endpoints.filter((endpoint) => !this.#isSelf(endpoint))
     const endpoints = shuffled(others, this.#options.random ?? systemRandom).slice(0, this.#limits.attempts)
     connection.routed = { sni, route, endpoints, beginning, counters }
-    connection.pass(endpoints, route.endpoints.length > 0 ? 'that is this gateway itself' : '')
+    connection.pass(endpoints, route.endpoints.length > 0 ? 'the endpoint is this gateway itself' : '')
   }
 
   #connected({ routed }: Connection, upstream: Socket): void {
@@ -304,8 +312,8 @@ export class SniGateway {
   }
 
   /**
-   * Refuses a connection that may succeed later: while a datacenter starts or joins, others call it before its gateways
-   * and servers are known.
+   * Refuses a connection that may succeed later. While a datacenter starts or joins, other datacenters dial it before
+   * its gateways and servers are known, so only a persistent failure is logged as a warning.
    */
   #refuseForNow(connection: Connection, reason: string, sni: string, detail = sni): void {
     this.#log.warnOfLasting(`${reason} ${sni}`, 'connection refused', this.#refused(connection, reason, detail))

@@ -1,22 +1,23 @@
 /**
- * Counts the traffic of a mesh gateway to each other datacenter: open connections, and bytes both ways since its start.
+ * Counts a mesh gateway's traffic to each remote datacenter: open connections, and bytes in both directions since
+ * startup.
  */
 import type { Socket } from 'node:net'
 
-/** The traffic to one datacenter and back. */
+/** The traffic to and from one datacenter. */
 export interface Traffic {
   readonly Connections: number
   readonly BytesSent: number
   readonly BytesReceived: number
 }
 
-/** Traffic by datacenter; there are no more of them than routes lead to. */
+/** Traffic by datacenter. The number of entries is bounded by the routes. */
 export class TrafficCounters {
-  /** Not the sockets themselves: see PassedConnection. */
+  /** Holds wrappers rather than sockets, for the garbage collector's sake: see PassedConnection. */
   readonly #open = new Map<string, Set<{ upstream: Socket | undefined }>>()
   readonly #ended = new Map<string, { sent: number; received: number }>()
 
-  /** Counts a connection to a datacenter, for as long as it is open and after. */
+  /** Counts a connection to a datacenter. Its bytes stay in the totals after it closes. */
   count(datacenter: string, upstream: Socket): void {
     const open = this.#open.get(datacenter) ?? new Set()
     const connection: { upstream: Socket | undefined } = { upstream }
@@ -31,7 +32,7 @@ export class TrafficCounters {
     })
   }
 
-  /** The traffic until now, by datacenter. */
+  /** The traffic so far, by datacenter. */
   get totals(): Readonly<Record<string, Traffic>> {
     const entries = [...this.#ended].map(([datacenter, { sent, received }]): [string, Traffic] => {
       const open = [...(this.#open.get(datacenter) ?? [])]

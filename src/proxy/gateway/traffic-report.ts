@@ -1,24 +1,27 @@
 /**
- * Tells the servers of its datacenter what a mesh gateway passes on to others: one small request every few seconds.
+ * Reports a mesh gateway's cross-datacenter traffic to the local servers, with one small request every few seconds.
  */
 import { type Clock, formatHostPort, type HostPort, type Logger, messageOf, sleep } from '#base'
 import type { HttpClient } from '#client'
 import type { TrafficCounters } from './traffic-counters.ts'
 
-/** The servers take a gateway that says nothing for three times as long for gone. */
+/** The servers consider a gateway gone after three intervals without a report. */
 const REPORT_MS = 5_000
-/** A token that may not tell it may do so when somebody has changed its rights. */
+/** Retry interval after a 403, in case the token's permissions are changed. */
 const REFUSED_MS = 300_000
 
-/** Who reports, and what. */
+/** The reporting gateway and its counters. */
 export interface TrafficReportOptions {
   readonly service: string
-  /** The LAN address of the gateway, by which servers tell gateways of one name apart. */
+  /** The gateway's LAN address, which distinguishes gateways with the same service name. */
   readonly lan: HostPort
   readonly traffic: TrafficCounters
 }
 
-/** Reports until the signal is aborted. A server that does not answer is told the next time: totals are sent, not changes. */
+/**
+ * Reports until the signal aborts. A failed report loses nothing, because each report contains totals rather than
+ * deltas.
+ */
 export async function reportTraffic(
   { service, lan, traffic }: TrafficReportOptions,
   { client, clock, log, signal }: { client: HttpClient; clock: Clock; log: Logger; signal: AbortSignal },
@@ -35,7 +38,7 @@ export async function reportTraffic(
     if (refusal) {
       const level = isForbidden && !isSaid ? 'info' : 'debug'
       isSaid ||= isForbidden
-      log[level]('the servers do not take what this gateway tells of its traffic', { error: refusal.text })
+      log[level]('failed to report gateway traffic to the servers', { error: refusal.text })
     }
     await sleep(clock, isForbidden ? REFUSED_MS : REPORT_MS, signal).catch(() => undefined)
   }

@@ -1,12 +1,12 @@
 /**
- * Who is at the other end of a connection between sidecars: the one identity in its certificate.
+ * Reads the peer's identity on an mTLS connection: the SPIFFE ID in its certificate.
  */
 import type { TLSSocket } from 'node:tls'
 import { certificateFacts } from '#codec'
 
 /**
- * The SPIFFE ID of a certificate that TLS has verified; empty where there is none, or more than one: other programs might
- * go by another one of them.
+ * Returns the SPIFFE ID of a verified certificate. Empty if there is none, or if there are several, since other
+ * implementations might pick a different one.
  */
 export function identityOf(socket: TLSSocket): string {
   const certificate = socket.getPeerX509Certificate()

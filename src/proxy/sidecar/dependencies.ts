@@ -1,9 +1,9 @@
 /**
- * What the parts of a sidecar share.
+ * Dependencies shared by the components of the built-in sidecar.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 
-/** What a sidecar needs of its process. */
+/** The process-level dependencies of a sidecar. */
 export interface SidecarDependencies {
   readonly clock: Clock
   readonly random: Random
@@ -11,8 +11,11 @@ export interface SidecarDependencies {
   readonly metrics: Metrics
 }
 
-/** The same for its parts, which have one way to refuse a connection. */
+/** The dependencies of a sidecar's components, including a shared way to report refused connections. */
 export interface ProxyDependencies extends SidecarDependencies {
-  /** Counts a connection that was refused, and logs why, at a limited rate because strangers can cause it. */
+  /**
+   * Counts a refused connection and logs the reason. Logging is rate limited because unauthenticated clients can
+   * trigger it.
+   */
   readonly refused: (why: string, detail: string) => void
 }

@@ -1,25 +1,25 @@
 /**
- * Where a request is made again, and the connections that are kept for it.
+ * The destination that a request is forwarded to, and its pool of keep-alive connections.
  */
 import { Agent } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RequestRoute } from '#mesh'
 
-/** Requests of one connection that wait for their answers. Callers that send more without waiting are cut. */
+/** Maximum number of pipelined requests on one connection. A client that exceeds it is disconnected. */
 export const MAX_PIPELINED = 32
 
-/** The destination of a request, with the changes to its headers and to those of the answer. */
+/** A request's destination, with its request and response header changes. */
 export interface Destination extends Omit<RequestRoute, 'cluster'> {
-  /** Requests of one caller with the same name share connections. */
+  /** Pool key: one caller's requests with the same name share connections. */
   readonly name: string
-  /** Opens a connection; `signal` is aborted when the caller has left. */
+  /** Opens a connection. `signal` aborts when the caller disconnects. */
   readonly dial: (signal: AbortSignal) => Promise<Socket>
-  /** Whether a connection that was dialled before leads to where new ones may still go. */
+  /** Whether a pooled connection's endpoint is still one that new connections would use. */
   readonly isCurrent: (socket: Duplex) => boolean
 }
 
-/** The way of a request that goes on as it came. */
+/** Defaults for a request that is forwarded unchanged. */
 export const UNCHANGED: Omit<Destination, 'name' | 'dial' | 'target'> = {
   timeoutMs: 0,
   requestHeaders: [],
@@ -29,7 +29,7 @@ export const UNCHANGED: Omit<Destination, 'name' | 'dial' | 'target'> = {
   isCurrent: () => true,
 }
 
-/** Keeps the HTTP/1.1 connections of one caller to one destination. */
+/** Pools one caller's HTTP/1.1 connections to one destination. */
 export class DestinationAgent extends Agent {
   readonly #dial: Destination['dial']
   readonly #isCurrent: Destination['isCurrent']
@@ -41,7 +41,7 @@ export class DestinationAgent extends Agent {
     this.#isCurrent = isCurrent
   }
 
-  /** Closes connections to where no new ones go: those in use when they have brought their answer. */
+  /** Closes connections to stale endpoints: idle ones now, and busy ones after their response. */
   leaveGone(): void {
     for (const socket of Object.values(this.freeSockets).flatMap((sockets) => sockets ?? [])) {
       if (!this.#isCurrent(socket)) socket.destroy()
@@ -49,7 +49,7 @@ export class DestinationAgent extends Agent {
   }
 
   override keepSocketAlive(socket: Duplex): boolean {
-    // The runtime returns whether it keeps the connection, which its types do not say.
+    // Node returns whether it keeps the socket, although its type declarations say void.
     const isKept: unknown = super.keepSocketAlive(socket)
     return isKept !== false && this.#isCurrent(socket)
   }
@@ -58,18 +58,18 @@ export class DestinationAgent extends Agent {
     const { signal } = this.#left
     this.#dial(signal).then(
       (socket) => {
-        // Nobody else would close it.
+        // The pool has been destroyed, so nothing else would close the socket.
         if (signal.aborted) socket.destroy()
         onCreated?.(null, socket)
       },
-      // The runtime does not look at the connection beside an error.
+      // Node ignores the socket argument if there is an error.
       (error: Error) => onCreated?.(error, new Socket()),
     )
     return undefined
   }
 
   override destroy(): void {
-    this.#left.abort(new Error('the caller has left'))
+    this.#left.abort(new Error('the caller disconnected'))
     super.destroy()
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Paths of the application that are reachable without the mesh, as those that health checks and metrics are read from.
+ * Exposed paths in the built-in sidecar: HTTP paths of the application that are reachable without mTLS, such as health
+ * checks and metrics.
  *
- * Plain HTTP by anyone who reaches the port, for these paths letter by letter and no others. What only checks ask for is for their
- * agent alone.
+ * Anyone who can reach the port may request exactly these paths over plain HTTP. Paths that are exposed only for health
+ * checks are restricted to the agent.
  */
 import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
@@ -17,7 +18,7 @@ import { APP_FAILURE, appDestination } from './local-app.ts'
 import { Http1Requests, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
-/** One port, and what of the application is behind it. */
+/** One listener port and the application paths behind it. */
 interface ExposedPort {
   readonly name: string
   readonly host: string
@@ -26,7 +27,7 @@ interface ExposedPort {
   readonly connectTimeoutMs: number
   readonly protocol: string
   readonly paths: ReadonlySet<string>
-  /** Networks that may ask; all may where there are none. */
+  /** The allowed source CIDRs; empty allows all. */
   readonly callers: readonly string[]
 }
 
@@ -35,15 +36,15 @@ interface OpenPort {
   readonly sockets: Set<Socket>
 }
 
-/** Listens for requests from outside the mesh. */
+/** The listeners for exposed paths. */
 export class Exposed {
   readonly #dependencies: ProxyDependencies
-  /** Connections on which nothing was asked yet that is exposed. */
+  /** Connections that have not requested an exposed path yet. */
   readonly #pending: PendingConnections
-  /** Places for connections, by network. At the limit the network with the most connections loses its oldest. */
+  /** Connection slots by client network. At the limit, the network with the most connections loses its oldest. */
   readonly #places = new FairPlaces<Socket>(MAX_CONNECTIONS)
   readonly #http1 = new Http1Requests()
-  /** Open ports, by their whole configuration. */
+  /** Open ports, keyed by their entire configuration. */
   readonly #open = new Map<string, OpenPort>()
 
   constructor(dependencies: ProxyDependencies) {
@@ -57,14 +58,14 @@ export class Exposed {
     })
   }
 
-  /** @throws LISTEN_IN_USE, LISTEN_FAILED naming the path; the others are open */
+  /** @throws LISTEN_IN_USE or LISTEN_FAILED, naming the path; the other listeners are still opened */
   async apply(ruleset: SidecarRuleset): Promise<void> {
     const wanted = new Map(portsOf(ruleset).map((port) => [JSON.stringify({ ...port, paths: [...port.paths] }), port]))
     for (const key of this.#open.keys()) if (!wanted.has(key)) this.#shut(key)
     await allApplied([...wanted].map(([key, port]) => (this.#open.has(key) ? undefined : this.#listen(key, port))))
   }
 
-  /** Stops listening and cuts all connections. */
+  /** Stops listening and destroys all connections. */
   close(): void {
     for (const key of this.#open.keys()) this.#shut(key)
   }
@@ -92,7 +93,7 @@ export class Exposed {
     })
     await listenOn(server, { host, port, setting: name })
     this.#open.set(key, { server, sockets })
-    this.#dependencies.log.info('exposed paths open', {
+    this.#dependencies.log.info('listening for exposed paths', {
       address: formatHostPort(host, port),
       paths: [...paths].join(', '),
     })
@@ -101,7 +102,7 @@ export class Exposed {
   #take(socket: Socket, { app, connectTimeoutMs, protocol, paths }: ExposedPort): void {
     const { clock } = this.#dependencies
     socket.on('error', () => {
-      // 'close' follows and is what counts.
+      // Handled by the 'close' event that follows.
     })
     this.#pending.add(socket)
     const context: RequestsContext = {
@@ -134,7 +135,11 @@ export class Exposed {
   }
 }
 
-/** TLS with the application, which is on the same machine and has a certificate for other names. @throws as the handshake does */
+/**
+ * Opens TLS to the application without verification: it is local, and its certificate is issued for other names.
+ *
+ * @throws the handshake's error
+ */
 async function encrypted(socket: Socket, signal: AbortSignal): Promise<Socket> {
   const secured = connect({ socket, rejectUnauthorized: false, ALPNProtocols: ['http/1.1'] })
   try {
@@ -146,7 +151,7 @@ async function encrypted(socket: Socket, signal: AbortSignal): Promise<Socket> {
   }
 }
 
-/** Paths that share a port and lead to the same one of the application are served together. */
+/** Groups the paths that share a listener port and an application port. */
 function portsOf(ruleset: SidecarRuleset): ExposedPort[] {
   const { Public } = ruleset
   const host = Public.Address

@@ -1,10 +1,11 @@
 /**
- * Headers of requests and answers that are written anew: names and values in turn, as they came.
+ * Header handling for proxied requests and responses. Headers are in Node's raw form: a flat list of alternating names
+ * and values.
  */
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { HeaderModifiers } from '#codec'
 
-/** Headers that concern one connection only, or that the proxy writes itself. */
+/** Hop-by-hop headers, and headers that the proxy writes itself. */
 const OF_CONNECTION: ReadonlySet<string> = new Set([
   'connection',
   'expect',
@@ -14,18 +15,18 @@ const OF_CONNECTION: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'upgrade',
 ])
-/** Headers that say where a message ends, and what comes there. */
+/** Framing headers: the body length and the trailer names. */
 const OF_END: ReadonlySet<string> = new Set(['content-length', 'trailer'])
 
-/** Names and values in turn → pairs. */
+/** Converts raw headers to pairs. */
 export function pairsOf(raw: readonly string[]): [name: string, value: string][] {
   return raw.flatMap((name, index) => (index % 2 === 0 ? [[name, raw[index + 1] ?? ''] as [string, string]] : []))
 }
 
 /**
- * Names and values in turn → the same without those that are about one connection.
+ * Removes the hop-by-hop headers from raw headers.
  *
- * @param hasTrailers - whether trailers may follow; where they cannot, the runtime writes no header that names them
+ * @param hasTrailers - whether trailers may follow. If not, Node refuses to write a `Trailer` header
  */
 export function withoutConnectionHeaders(raw: readonly string[], hasTrailers = false): string[] {
   return pairsOf(raw).flatMap((pair) => {
@@ -34,7 +35,7 @@ export function withoutConnectionHeaders(raw: readonly string[], hasTrailers = f
   })
 }
 
-/** Names and values in turn → values by name in lower case. */
+/** Groups raw headers by lower-case name. */
 export function headerValues(raw: readonly string[]): Map<string, readonly string[]> {
   const values = new Map<string, readonly string[]>()
   for (const [name, value] of pairsOf(raw)) {
@@ -44,14 +45,14 @@ export function headerValues(raw: readonly string[]): Map<string, readonly strin
   return values
 }
 
-/** The runtime reads header bytes as Latin-1, while Envoy compares them with the UTF-8 of a rule. */
+/** Node decodes header bytes as Latin-1, while Envoy compares them with a rule's UTF-8. */
 const asUtf8 = (bytes: string): string => (/[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes)
 
 const HOST_NAMES = [':authority', 'host']
 
 /**
- * The headers of a request, as rules ask for them. The host has one name in HTTP/1.1 and another in HTTP/2, where a caller may
- * write both: a rule on either is one on all that is there.
+ * Returns a request's headers for rule matching. The host is `host` in HTTP/1.1 and `:authority` in HTTP/2, where a
+ * caller may send both, so a rule on either name is matched against all of the values.
  */
 export function askedHeaders(raw: readonly string[]): Map<string, readonly string[]> {
   const values = headerValues(raw.map(asUtf8))
@@ -60,7 +61,7 @@ export function askedHeaders(raw: readonly string[]): Map<string, readonly strin
   return values
 }
 
-/** Whether a configuration may change this header: those that say where a message ends are not for it to write. */
+/** Whether a configuration may modify this header. Hop-by-hop and framing headers are off limits. */
 export function isChangeable(name: string, value = ''): boolean {
   const key = name.toLowerCase()
   try {
@@ -72,7 +73,7 @@ export function isChangeable(name: string, value = ''): boolean {
   }
 }
 
-/** Names and values in turn → the same after changes that are made one after the other. */
+/** Applies header modifiers to raw headers, in order. */
 export function changedHeaders(raw: readonly string[], changes: readonly HeaderModifiers[]): string[] {
   let pairs = pairsOf(raw)
   for (const { Add, Set: set, Remove } of changes) {

@@ -1,18 +1,18 @@
 /**
- * The HTTP/2 connections of one caller to the destinations of its requests: one each, for as long as the destination is to be
- * used and answers.
+ * Pools one caller's upstream HTTP/2 sessions: one per destination, for as long as the endpoint is current and
+ * responsive.
  *
- * Callers keep one connection for days, as gRPC does. So a connection to an instance that has gone takes no new call, and one on
- * which a call had no answer is asked whether anyone is there: a machine that has died says nothing.
+ * Callers such as gRPC clients keep one connection for days. A session to a removed instance therefore takes no new
+ * streams, and a session on which a request got no response is pinged, because a dead host sends no reset.
  */
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Destination } from './destination.ts'
 import type { RequestsContext } from './requests.ts'
 
-/** A destination that does not answer a ping for so long is dead. */
+/** A destination that does not acknowledge a ping within this time is considered dead. */
 export const PING_TIMEOUT_MS = 10_000
-/** Servers close connections on which they are pinged often without need. */
+/** Servers close connections that ping too often. */
 const PING_INTERVAL_MS = 60_000
 
 interface KeptSession {
@@ -21,7 +21,7 @@ interface KeptSession {
   socket: Socket | undefined
 }
 
-/** Keeps the HTTP/2 connections of one caller, by destination. */
+/** One caller's HTTP/2 sessions, by destination. */
 export class Http2Sessions {
   readonly #context: RequestsContext
   readonly #kept = new Map<string, KeptSession>()
@@ -32,7 +32,7 @@ export class Http2Sessions {
     this.#context = context
   }
 
-  /** @throws what dialling the destination throws */
+  /** @throws the error from dialing the destination */
   to(destination: Destination): Promise<ClientHttp2Session> {
     const known = this.#kept.get(destination.name)
     if (known && !this.#leftGone(known)) return known.opened
@@ -47,7 +47,7 @@ export class Http2Sessions {
     return kept.opened
   }
 
-  /** Takes no more calls to destinations that are not to be used any more; those under way go on. */
+  /** Stops using sessions to stale endpoints. Requests in progress continue. */
   leaveGone(): void {
     for (const kept of [...this.#kept.values()]) this.#leftGone(kept)
   }
@@ -56,14 +56,14 @@ export class Http2Sessions {
     if (kept.socket === undefined || kept.destination.isCurrent(kept.socket)) return false
     this.#forget(kept)
     void kept.opened.then((session) => {
-      // Nobody will ask again: whoever stays silent from here on would be waited for without end.
+      // The session will not be pinged again, so check it now; otherwise a dead peer would be awaited forever.
       this.#endUnlessAlive(session)
       session.close()
     })
     return true
   }
 
-  /** Ends a connection, and the calls on it, unless the other side answers. Where it was asked a moment ago, nothing happens. */
+  /** Pings a session, and destroys it with its streams if there is no reply. Does nothing if it was pinged recently. */
   ping(session: ClientHttp2Session): void {
     const nowMs = this.#context.clock.nowMs()
     if (nowMs - (this.#pingedMs.get(session) ?? Number.NEGATIVE_INFINITY) < PING_INTERVAL_MS) return
@@ -73,16 +73,16 @@ export class Http2Sessions {
 
   #endUnlessAlive(session: ClientHttp2Session): void {
     if (session.destroyed) return
-    // With an error: half an answer must not look like a whole one.
+    // Destroy with an error, so that a partial response does not look complete.
     const timer = this.#context.clock.after(PING_TIMEOUT_MS, () =>
-      session.destroy(new Error(`the other side has not answered a ping for ${PING_TIMEOUT_MS} ms`)),
+      session.destroy(new Error(`no reply to an HTTP/2 ping within ${PING_TIMEOUT_MS} ms`)),
     )
     session.once('close', () => timer.cancel())
     if (!session.ping(() => timer.cancel())) timer.cancel()
   }
 
   destroy(): void {
-    this.#left.abort(new Error('the caller has left'))
+    this.#left.abort(new Error('the caller disconnected'))
   }
 
   #open(kept: KeptSession, socket: Socket): ClientHttp2Session {
@@ -97,7 +97,8 @@ export class Http2Sessions {
     else signal.addEventListener('abort', end, { once: true })
     session.once('close', () => signal.removeEventListener('abort', end))
     if (!kept.destination.isCurrent(socket)) {
-      // The destination went while it was dialled: the calls that wait for this connection are made, and no others.
+      // The endpoint became stale while it was being dialed. Only the requests that are already waiting use this
+      // session.
       this.#forget(kept)
       setImmediate(() => session.close())
     }

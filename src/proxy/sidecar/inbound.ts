@@ -1,9 +1,9 @@
 /**
- * The side of a sidecar that the mesh calls: TLS with a certificate of the federation → intentions → the application.
+ * The inbound side of the built-in sidecar: terminates mTLS, enforces intentions, and forwards to the application.
  *
- * Rules hold for connections that are open, too: when they change, each connection that could not be made any more is
- * closed at once. Where the rule about a caller is about requests, requests have a timeout, or `mesh` normalises or sanitises them,
- * each request is parsed (requests.ts).
+ * Intentions also apply to open connections: when they change, every connection that would now be denied is closed
+ * immediately. Requests are parsed (requests.ts) if the caller's intention is L7, if requests have a timeout, or if
+ * `mesh` normalizes or sanitizes them.
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
@@ -27,10 +27,12 @@ import { rulesetAt } from './named-port.ts'
 import { Http1Requests, type Refusal, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
-/** The answer, worded as Envoy's. */
+/** Same response as Envoy's. */
 const DENIAL = { status: 403, text: 'RBAC: access denied' }
 
-/** Envoy's response to a request that normalisation does not let through. gRPC clients follow no redirect. */
+/**
+ * Returns Envoy's response to a request that normalization rejects or redirects. gRPC clients do not follow redirects.
+ */
 function rejectionOf({ request, response }: NormalizedRequest): Refusal | undefined {
   if (!response) return undefined
   const isGrpc = request.headers.get('content-type')?.[0]?.startsWith('application/grpc')
@@ -38,12 +40,12 @@ function rejectionOf({ request, response }: NormalizedRequest): Refusal | undefi
   return { status: 307, text: '', headers: { location: request.target } }
 }
 
-/** Connections of callers at a time, unless the service says another number (`max_inbound_connections`). */
+/** Maximum number of concurrent inbound connections, unless `max_inbound_connections` is set. */
 export const MAX_CONNECTIONS = 8_192
 
-/** Limits for connections that have not shown yet who they are. */
+/** Limits for connections that have not authenticated yet. */
 export interface HandshakeLimits {
-  /** Connections that have not shown a certificate yet. */
+  /** Maximum number of connections that have not presented a certificate yet. */
   readonly count: number
   readonly timeoutMs: number
 }
@@ -52,22 +54,22 @@ export const HANDSHAKE_LIMITS: HandshakeLimits = { count: MAX_PENDING_CONNECTION
 
 interface Call {
   readonly caller: string
-  /** The server name that it asked for; empty where it named none. */
+  /** The requested SNI; empty if there was none. */
   readonly asked: string
   readonly socket: TLSSocket
-  /** Where requests are looked at; undefined where bytes pass. */
+  /** Set if requests are parsed (L7); undefined if bytes are relayed (L4). */
   requests: RequestsConnection | undefined
 }
 
-/** Listens for calls from the mesh, and passes those that may come on to the application. */
+/** Accepts mTLS connections from the mesh and forwards the allowed ones to the application. */
 export class Inbound {
   readonly #dependencies: ProxyDependencies
   readonly #pending: PendingConnections
   readonly #http1 = new Http1Requests()
-  /** The sockets below the TLS connections, whether or not their handshake is over. */
+  /** The TCP sockets beneath the TLS connections, including those still in the handshake. */
   readonly #under = new Set<Socket>()
   readonly #calls = new Set<Call>()
-  /** Places for connections, by caller. At the limit the caller with the most connections loses its oldest. */
+  /** Connection slots by caller. At the limit, the caller with the most connections loses its oldest. */
   #places = new FairPlaces<Call>(MAX_CONNECTIONS)
   readonly drainables = new Set<Drainable>()
   #server: TlsServer | undefined
@@ -82,10 +84,10 @@ export class Inbound {
   }
 
   /**
-   * Takes rules, address and certificate into force.
+   * Applies the intentions, listen address and certificate.
    *
-   * @param identity - another object only when its content is another
-   * @throws LISTEN_IN_USE, LISTEN_FAILED naming the listener; the rules are in force then
+   * @param identity - must be a new object only if its content has changed
+   * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; the intentions are applied regardless
    */
   async apply(ruleset: SidecarRuleset, identity: TlsIdentity): Promise<void> {
     this.#ruleset = ruleset
@@ -107,13 +109,13 @@ export class Inbound {
     this.#dependencies.log.info('inbound listener open', { address, service: ruleset.Service })
   }
 
-  /** Takes no more connections; those that are open go on. */
+  /** Stops accepting connections. Open connections continue. */
   stopListening(): void {
     this.#server?.close()
     this.#server = undefined
   }
 
-  /** Stops listening and cuts all connections. */
+  /** Stops listening and destroys all connections. */
   close(): void {
     this.stopListening()
     for (const socket of this.#under) socket.destroy()
@@ -128,12 +130,13 @@ export class Inbound {
     })
     server.on('secureConnection', (socket) => {
       this.#pending.known(socket)
-      // After a renegotiation the caller might be somebody else than the one whose rights were looked at.
+      // Renegotiation could change the caller's identity after it was authorized.
       socket.disableRenegotiation()
-      // Only from now on: who hangs up during the handshake, as a health check does, must not be waited for.
+      // Enabled only after the handshake, so that a client that hangs up during it, such as a health check, is not
+      // waited for.
       socket.allowHalfOpen = true
       socket.on('error', () => {
-        // 'close' follows and is what counts.
+        // Handled by the 'close' event that follows.
       })
       this.#take(socket)
     })
@@ -151,7 +154,7 @@ export class Inbound {
     if (this.#ruleset && !ruleset) {
       this.#dependencies.refused(
         'port',
-        `"${caller}" asks for ${JSON.stringify(asked)}, which is no port of the service`,
+        `"${caller}" requested ${JSON.stringify(asked)}, which is not a port of the service`,
       )
     }
     const passing = ruleset && this.#passing(ruleset, caller)
@@ -193,7 +196,7 @@ export class Inbound {
     const context: RequestsContext = {
       clock,
       rejects: (request) => rejectionOf(normalized(request)),
-      // The application can have another address, and other limits, than when the caller connected.
+      // The application's address and timeouts may have changed since the caller connected.
       destination: (sent) => {
         const { request, removedHeaders } = normalized(sent)
         const { LocalApp } = (this.#ruleset ?? ruleset).Public
@@ -209,9 +212,9 @@ export class Inbound {
       failure: APP_FAILURE,
       allows: (request) => {
         if (this.#ruleset && authorizeRequest(this.#ruleset, call.caller, normalized(request).request)) return true
-        // A query may hold secrets.
+        // The query string may contain secrets.
         const [path] = request.target.split('?', 1)
-        refused('permission', `"${call.caller}" may not ask for ${request.method} ${JSON.stringify(path)}`)
+        refused('permission', `"${caller}" is not allowed to request ${request.method} ${JSON.stringify(path)}`)
         return false
       },
       onError: (error) => refused('application', messageOf(error)),
@@ -226,14 +229,14 @@ export class Inbound {
     socket.once('close', () => this.drainables.delete(drainable))
   }
 
-  /** How a caller's connection is passed on; undefined when it is not. */
+  /** Decides how a caller's connection is forwarded; undefined if it is denied. */
   #passing(ruleset: SidecarRuleset, caller: string): 'bytes' | 'requests' | undefined {
     const { allowed, byRequest, rule } = authorizeConnection(ruleset, caller)
     const { Protocol, LocalApp } = ruleset.Public
     const isParsed = seesRequests(Protocol) && (LocalApp.RequestTimeoutMs > 0 || normalizesRequests(ruleset.Public))
     if (byRequest || (allowed && isParsed)) return 'requests'
     if (allowed) return 'bytes'
-    const by = rule ? `intention of source "${rule.Source}"` : 'default'
+    const by = rule ? `denied by the intention for source "${rule.Source}"` : 'default'
     this.#dependencies.refused('intention', `"${caller}" may not call "${ruleset.Service}": ${by}`)
     return undefined
   }
@@ -250,7 +253,10 @@ export class Inbound {
   #place(call: Call): void {
     const gone = this.#places.take(call.caller, call)
     if (!gone) return
-    this.#dependencies.refused('limit', `more than ${this.#places.limit} connections, most of them of "${gone.caller}"`)
+    this.#dependencies.refused(
+      'limit',
+      `more than ${this.#places.limit} connections, most of them from "${gone.caller}"`,
+    )
     gone.socket.destroy()
   }
 
@@ -264,7 +270,8 @@ export class Inbound {
     for (const { caller, asked, socket, requests } of this.#calls) {
       const rules = rulesetAt(ruleset, asked)
       const passing = rules && this.#passing(rules, caller)
-      // Where bytes passed so far nobody knows where a request begins: the caller has to connect anew.
+      // A relayed L4 connection cannot switch to L7, because its request boundaries are unknown. The caller must
+      // reconnect.
       const goesOn = requests ? passing !== undefined && requests.allowed : passing === 'bytes'
       if (!goesOn) socket.destroy()
     }

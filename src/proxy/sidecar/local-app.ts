@@ -1,5 +1,5 @@
 /**
- * Where the application beside a sidecar listens: at a port, or on a Unix socket.
+ * Connects to a sidecar's local application, on a port or a Unix socket.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '#base'
@@ -10,26 +10,34 @@ import { type Destination, UNCHANGED } from './destination.ts'
 
 export type AppAddress = { readonly host: string; readonly port: number } | { readonly socketPath: string }
 
-/** How long the application may take, in milliseconds: for a whole answer, 0 for no limit, and to take a connection. */
+/** Timeouts for the application in milliseconds: for the complete response (0 for none), and for connecting. */
 export interface AppLimits {
   readonly timeoutMs: number
   readonly connectTimeoutMs: number
 }
 
-/** What a caller gets when the application does not answer. */
-export const APP_FAILURE = { status: 502, text: 'the application does not answer' }
+/** The response to a caller when the application is unreachable. */
+export const APP_FAILURE = { status: 502, text: 'the application is not responding' }
 
-/** Returns where the ruleset says that the application listens. */
+/** Returns the application's address from the proxy config. */
 export function appAddress({ Address, Port, SocketPath }: LocalApp): AppAddress {
   return SocketPath === '' ? { host: Address, port: Port } : { socketPath: SocketPath }
 }
 
-/** Connects to the application. @throws as dialTcp() */
+/**
+ * Connects to the application.
+ *
+ * @throws the same errors as dialTcp()
+ */
 export function dialApp(app: AppAddress, options: Omit<DialOptions, 'host' | 'port'>): Promise<Socket> {
   return 'socketPath' in app ? dialSocket(app.socketPath, options) : dialTcp({ ...options, ...app })
 }
 
-/** The application as the destination of a request. @param removedHeaders - the only change on the way there */
+/**
+ * Returns the application as a request destination.
+ *
+ * @param removedHeaders - headers to remove; the request is otherwise unchanged
+ */
 export function appDestination(
   app: AppAddress,
   target: string,

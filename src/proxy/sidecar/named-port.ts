@@ -1,13 +1,13 @@
 /**
- * Which port of the application a caller means: it says so by the server name that it asks for.
+ * Selects a named port of the application by the caller's SNI.
  */
 import { portSni, type SidecarRuleset } from '#mesh'
 
 /**
- * The rules for connections to a server name. The default port has the same by its name; at others bytes pass, whatever the service
- * speaks otherwise.
+ * Returns the proxy config that applies to connections with this SNI. The default port keeps the service's protocol;
+ * other named ports are proxied at L4.
  *
- * @returns undefined for a port that the service does not have
+ * @returns undefined if the service has no such port
  */
 export function rulesetAt(ruleset: SidecarRuleset, serverName: string): SidecarRuleset | undefined {
   const { Public, TrustDomain, Service: service, Datacenter: datacenter } = ruleset

@@ -1,9 +1,9 @@
 /**
- * The side of a sidecar that its application calls: local listeners, each for one upstream.
+ * The outbound side of the built-in sidecar: one local listener per upstream.
  *
- * Where the upstream speaks HTTP, each request goes its own way (requests.ts), as routes and splits say. Any other connection
- * goes as a whole to a cluster by the weights of the splits. Either way a connection is made to the first endpoint of the dial
- * plan that answers as one of the target's identities; nothing of the application is sent before that is known.
+ * For an HTTP upstream, each request is routed individually (requests.ts) by the routes and splits. Any other
+ * connection goes to one cluster, picked by split weight. In both cases the sidecar uses the first endpoint of the dial
+ * plan that presents one of the target's identities, and sends no application data before verifying it.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -29,9 +29,9 @@ import { Http1Requests, type RequestsConnection, type RequestsContext } from './
 import { serveHttp2 } from './requests-http2.ts'
 import { SilentEndpoints } from './silent-endpoints.ts'
 
-/** How long connections whose bytes pass unread may go on after their upstream has become one that routes requests. */
+/** How long L4 connections may drain after their upstream's protocol has changed to L7. */
 const ROUTED_WITHIN_MS = 60_000
-/** The answer, worded as Envoy's. */
+/** Same response as Envoy's. */
 const OVERFLOW = {
   status: 503,
   text: 'upstream connect error or disconnect/reset before headers. reset reason: overflow',
@@ -41,10 +41,10 @@ const NOT_REACHED = { status: 503, text: 'no healthy upstream' }
 interface OpenUpstream {
   readonly server: Server
   upstream: RulesetUpstream
-  /** Connections that the application has open, and those of them whose requests are looked at. */
+  /** The number of open connections from the application. `requests` holds the L7 ones. */
   connections: number
   readonly requests: Set<RequestsConnection>
-  /** Connections whose bytes are passed on unread. */
+  /** The L4 connections. */
   readonly relays: Set<Relay>
 }
 
@@ -53,7 +53,7 @@ interface CurrentRuleset {
   readonly identity: TlsIdentity
 }
 
-/** Listens for calls of the application, and carries them to its upstreams. */
+/** Accepts the application's connections and forwards them to its upstreams. */
 export class Outbound {
   readonly #dependencies: ProxyDependencies
   readonly #http1 = new Http1Requests()
@@ -61,7 +61,7 @@ export class Outbound {
   readonly #sockets = new Set<Socket>()
   readonly drainables = new Set<Drainable>()
   readonly #silent: SilentEndpoints
-  /** The endpoints that connections for requests lead to. */
+  /** The endpoint of each dialed socket. */
   readonly #leadsTo = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
   #told: CurrentRuleset | undefined
 
@@ -71,10 +71,10 @@ export class Outbound {
   }
 
   /**
-   * Opens and closes listeners as the ruleset says, and takes its endpoints into force for connections and requests to come.
+   * Opens and closes listeners to match the proxy config, and uses its endpoints for new connections and requests.
    *
-   * @param identity - another object only when its content is another
-   * @throws LISTEN_IN_USE, LISTEN_FAILED naming the listener; what was open stays open
+   * @param identity - must be a new object only if its content has changed
+   * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; listeners that were open stay open
    */
   async apply(ruleset: SidecarRuleset, identity: TlsIdentity): Promise<void> {
     this.#told = { ruleset, identity }
@@ -94,7 +94,7 @@ export class Outbound {
     )
   }
 
-  /** Stops listening and cuts all connections. */
+  /** Stops listening and destroys all connections. */
   close(): void {
     for (const { server } of this.#open.values()) server.close()
     this.#open.clear()
@@ -105,7 +105,8 @@ export class Outbound {
     const isRoutedNow = seesRequests(upstream.Protocol) && !seesRequests(open.upstream.Protocol)
     open.upstream = upstream
     if (!isRoutedNow) return
-    // Where bytes pass nobody knows where a request begins: the application has to connect anew.
+    // A relayed L4 connection cannot switch to L7, because its request boundaries are unknown. The application must
+    // reconnect.
     const old = [...open.relays]
     const left = () => old.filter((relay) => open.relays.has(relay))
     void drain(left, ROUTED_WITHIN_MS, this.#dependencies.clock).then(() => {
@@ -131,7 +132,7 @@ export class Outbound {
     const { metrics, refused } = this.#dependencies
     const { ID, Protocol, Limits } = open.upstream
     socket.on('error', () => {
-      // 'close' follows and is what counts.
+      // Handled by the 'close' event that follows.
     })
     const isFull = Limits.MaxConnections > 0 && open.connections >= Limits.MaxConnections
     if (this.#sockets.size >= MAX_CONNECTIONS || isFull) {
@@ -220,7 +221,9 @@ export class Outbound {
     throw proxyError('SIDECAR_NO_ENDPOINT', { upstream: upstream.ID, reason })
   }
 
-  /** Whether a new connection would go there too: the endpoint is healthy, and no target before its own answers again. */
+  /**
+   * Whether a new connection would use the same endpoint: it is healthy, and no higher-priority target has recovered.
+   */
   #isCurrent(socket: object): boolean {
     const to = this.#leadsTo.get(socket)
     const cluster = this.#told?.ruleset.Clusters.find(({ Name }) => Name === to?.cluster)
@@ -238,7 +241,7 @@ export class Outbound {
     return false
   }
 
-  /** Asks a target that has not answered, so that no call has to wait for it in vain. */
+  /** Probes an unreachable target in the background, so that no request has to wait for it. */
   #lookAgain(attempt: DialAttempt): void {
     this.#silent.failed(attempt)
     const { signal } = new AbortController()
@@ -248,7 +251,7 @@ export class Outbound {
         this.#silent.answered(attempt)
       },
       () => {
-        // It is asked again after a while.
+        // The target is probed again later.
       },
     )
   }
@@ -260,7 +263,7 @@ export class Outbound {
       host: endpoint.Address,
       port: endpoint.Port,
       servername: target.SNI,
-      // The name is the SPIFFE ID, looked at below; the chain is verified by TLS.
+      // The SPIFFE ID is checked below instead of a host name. TLS verifies the chain.
       verifyName: undefined,
       identity: this.#told.identity,
       timeoutMs: target.ConnectTimeoutMs,
@@ -274,20 +277,20 @@ export class Outbound {
   }
 }
 
-/** The caller's signal, and whether the end of one direction is to be the end of both. */
+/** The caller's abort signal, and whether the connection may stay half-open. */
 interface DialHow {
   readonly signal: AbortSignal
   readonly allowHalfOpen: boolean
 }
 
-/** The requests to an upstream that wait for their answers, over all connections. */
+/** Counts the requests in progress to an upstream, across all connections. */
 function underWay({ requests }: OpenUpstream): number {
   let count = 0
   for (const connection of requests) count += connection.underWay
   return count
 }
 
-/** Returns what identifies a listener: with another address or another mode it is another listener. */
+/** Returns a listener's identity. A different address or socket mode means a different listener. */
 const keyOf = ({ Listener: { Name, SocketMode } }: RulesetUpstream): string => `${Name} ${SocketMode}`
 
 /** @throws SIDECAR_SOCKET_MODE */

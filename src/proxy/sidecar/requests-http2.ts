@@ -1,5 +1,5 @@
 /**
- * HTTP/2 on connections whose requests are looked at: each stream is decided about, then made again at its destination.
+ * L7 proxying of HTTP/2: each stream is authorized and then forwarded to its destination.
  *
  * Source: RFC 9113.
  */
@@ -21,11 +21,11 @@ import { askedHeaders, changedHeaders, headerValues } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
 import { type Refusal, RequestsConnection, type RequestsContext, TIMED_OUT } from './requests.ts'
 
-/** Calls of one connection at a time, as most servers allow. */
+/** Maximum concurrent streams per connection, the same as on most servers. */
 const MAX_STREAMS = 100
 const SETTINGS = { maxConcurrentStreams: MAX_STREAMS, enableConnectProtocol: false }
 
-/** Serves HTTP/2, which begins without negotiation, on one connection. */
+/** Serves HTTP/2 with prior knowledge on one connection. */
 export function serveHttp2(socket: Socket, context: RequestsContext): RequestsConnection {
   const connection = new RequestsConnection(socket, context)
   const session: ServerHttp2Session = performServerHandshake(socket, { settings: SETTINGS })
@@ -38,7 +38,7 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
   })
   session.on('stream', (stream, headers, _flags, raw) => {
     stream.on('error', () => {
-      // 'close' follows.
+      // Handled by the 'close' event that follows.
     })
     const call = callOf(headers, raw)
     const rejection = context.rejects?.(call)
@@ -61,7 +61,7 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
 interface StreamTarget {
   readonly destination: Destination
   readonly sessions: Http2Sessions
-  /** Answers in the place of a destination that cannot. */
+  /** Sends an error response if the destination fails. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -82,7 +82,7 @@ async function pass(
     waitForTrailers: true,
   })
   forwarded.on('error', () => {
-    // 'close' follows.
+    // Handled by the 'close' event that follows.
   })
   let isAnswered = false
   forwarded.on('response', (answer) => {
@@ -92,7 +92,7 @@ async function pass(
       stream.respond(outgoing(answer, destination.responseHeaders), { waitForTrailers: true })
       forwarded.pipe(stream)
     } catch {
-      // A status that can be read and may not be written.
+      // Node can receive some statuses that it refuses to send.
       stream.close(constants.NGHTTP2_PROTOCOL_ERROR)
     }
   })
@@ -103,7 +103,7 @@ async function pass(
   stream.on('wantTrailers', () => endWith(stream, trailers))
   forwarded.on('wantTrailers', () => endWith(forwarded, lastOfCaller))
   forwarded.on('close', () => {
-    if (session.destroyed && !stream.headersSent) onFailure(new Error('the connection ended before the answer'))
+    if (session.destroyed && !stream.headersSent) onFailure(new Error('the connection closed before the response'))
     else if (!stream.closed && forwarded.rstCode !== constants.NGHTTP2_NO_ERROR) stream.close(forwarded.rstCode)
   })
   stream.on('close', () => {
@@ -113,7 +113,7 @@ async function pass(
   if (!stream.endAfterHeaders) stream.pipe(forwarded)
 }
 
-/** Sends the trailers; those that can be read and may not be written end the stream with an error. */
+/** Sends the trailers. If Node refuses to send them, resets the stream. */
 function endWith(stream: Http2Stream, trailers: OutgoingHttpHeaders): void {
   try {
     stream.sendTrailers(trailers)
@@ -122,7 +122,7 @@ function endWith(stream: Http2Stream, trailers: OutgoingHttpHeaders): void {
   }
 }
 
-/** Answers in the place of a destination that has not done so in time, counted from the end of the request. */
+/** Sends a timeout response if the destination has not responded in time, counted from the end of the request. */
 function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): void {
   if (timeoutMs === 0) return
   const start = () => {
@@ -136,14 +136,14 @@ function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): 
   else stream.once('end', start)
 }
 
-/** Answers a call that nobody has answered yet. */
+/** Sends the proxy's own response, unless a response has already started. */
 function refuse(stream: ServerHttp2Stream, { status, text, headers }: Refusal): void {
   if (stream.destroyed || stream.closed || stream.headersSent) return
   stream.respond({ ':status': status, 'content-type': 'text/plain', ...headers })
   stream.end(text)
 }
 
-/** Headers as they came, to be sent on: without the marks that the runtime puts on them, and with changes. */
+/** Copies received headers for forwarding: drops Node's internal markers and applies the changes. */
 function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifiers[] = []): OutgoingHttpHeaders {
   if (changes.length === 0) return { ...headers }
   const raw = Object.entries(headers).flatMap(([name, value]) =>
@@ -152,7 +152,7 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
   return Object.fromEntries([...headerValues(changedHeaders(raw, changes))].map(([name, all]) => [name, oneOrAll(all)]))
 }
 
-/** Some headers may not be lists, not even of one. */
+/** Node rejects an array for some headers, even with a single element. */
 const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0] : [...values])
 
 function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): CallRequest {

@@ -1,8 +1,8 @@
 /**
- * Connections on which each request is decided about before it is passed on.
+ * L7 proxying in the built-in sidecar: each request is authorized before it is forwarded.
  *
- * Requests are read whole and written anew, so whoever answers gets what was decided about, however a caller frames,
- * pipelines or continues them. HTTP/1.1 is here, HTTP/2 in requests-http2.ts.
+ * Requests are parsed and re-serialized, so the destination receives exactly what was authorized, however the caller
+ * frames or pipelines them. This prevents request smuggling. HTTP/1.1 is here; HTTP/2 is in requests-http2.ts.
  */
 import {
   type ClientRequest,
@@ -20,41 +20,41 @@ import { type Destination, DestinationAgent, MAX_PIPELINED } from './destination
 import { askedHeaders, changedHeaders, pairsOf, withoutConnectionHeaders } from './headers.ts'
 
 const MAX_HEADER_BYTES = 64 * 1024
-/** Methods whose requests the runtime takes to have no body. */
+/** Methods for which Node assumes that there is no body. */
 const WITHOUT_BODY: ReadonlySet<string> = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE', 'CONNECT'])
 
-/** The answer of the proxy itself to a request that does not reach its destination. */
+/** A response that the proxy generates itself for a request that is not forwarded. */
 export interface Refusal {
   readonly status: number
   readonly text: string
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** The answer, worded as Envoy's. */
+/** Same response as Envoy's. */
 export const TIMED_OUT: Refusal = { status: 504, text: 'upstream request timeout' }
 
-/** Who decides about requests, and where they go. */
+/** Authorization and routing callbacks for one connection's requests. */
 export interface RequestsContext {
   readonly clock: Clock
-  /** The response to a request that is rejected or redirected before `allows` is asked. */
+  /** Returns the response to a request that is rejected or redirected before `allows` is called. */
   readonly rejects?: (request: CallRequest) => Refusal | undefined
-  /** Asked before each request, and again about those under way when the rules have changed. */
+  /** Called before each request, and again for requests in progress when the intentions change. */
   readonly allows: (request: CallRequest) => boolean
-  /** The answer to requests that intentions deny. */
+  /** The response to requests that `allows` denies. */
   readonly denial: Refusal
   readonly destination: (request: CallRequest) => Destination
-  /** The answer to requests whose destination does not answer. */
+  /** The response to requests whose destination is unreachable. */
   readonly failure: Refusal
-  /** Told of what went wrong on the way to the destination. */
+  /** Called with errors that occur while forwarding. */
   readonly onError: (error: unknown) => void
 }
 
-/** A connection of a caller whose requests are looked at. */
+/** A caller's L7 connection. */
 export class RequestsConnection implements Drainable {
   readonly context: RequestsContext
   readonly #socket: Socket
   readonly #underWay = new Set<CallRequest>()
-  /** Leaves kept connections to destinations that are not to be used any more. Set by who keeps them. */
+  /** Closes pooled connections to stale endpoints. Set by the owner of the pool. */
   leaveGone: () => void = () => {}
 
   constructor(socket: Socket, context: RequestsContext) {
@@ -62,7 +62,7 @@ export class RequestsConnection implements Drainable {
     this.context = context
   }
 
-  /** The number of requests that wait for the end of their answer. */
+  /** The number of requests whose response is not complete. */
   get underWay(): number {
     return this.#underWay.size
   }
@@ -75,12 +75,16 @@ export class RequestsConnection implements Drainable {
     this.#socket.destroySoon()
   }
 
-  /** Whether all that is under way may go on. */
+  /** Whether all requests in progress are still allowed. */
   get allowed(): boolean {
     return [...this.#underWay].every(this.context.allows)
   }
 
-  /** A request begins. @returns what to call at its end; undefined when it is denied */
+  /**
+   * Authorizes a request and starts tracking it.
+   *
+   * @returns a function to call when it finishes; undefined if it is denied
+   */
   begin(request: CallRequest): (() => void) | undefined {
     if (!this.context.allows(request)) return undefined
     this.#underWay.add(request)
@@ -90,12 +94,14 @@ export class RequestsConnection implements Drainable {
 
 interface Served {
   readonly connection: RequestsConnection
-  /** Connections by destination: each caller has its own, because some applications know callers by them. */
+  /**
+   * Connection pools by destination. Each caller has its own, because some applications identify callers by connection.
+   */
   readonly agents: Map<string, DestinationAgent>
   unanswered: number
 }
 
-/** Serves HTTP/1.1 on connections that it is handed. */
+/** Serves HTTP/1.1 on connections that were accepted elsewhere. */
 export class Http1Requests {
   readonly #served = new WeakMap<object, Served>()
   readonly #server: Server
@@ -103,10 +109,10 @@ export class Http1Requests {
   constructor() {
     this.#server = createServer({
       maxHeaderSize: MAX_HEADER_BYTES,
-      // How long a call may take is the application's business.
+      // Request timeouts are left to the application.
       requestTimeout: 0,
       keepAliveTimeout: 0,
-      // Any other upgrade would carry requests past us.
+      // Any other upgrade could tunnel requests past the authorization checks.
       shouldUpgradeCallback: isWebSocket,
     })
     this.#server.maxRequestsPerSocket = 0
@@ -116,7 +122,7 @@ export class Http1Requests {
     )
   }
 
-  /** Takes a connection, and reads requests from it until it is closed. */
+  /** Serves requests on a connection until it closes. */
   serve(socket: Socket, context: RequestsContext): RequestsConnection {
     const connection = new RequestsConnection(socket, context)
     const agents = new Map<string, DestinationAgent>()
@@ -131,7 +137,10 @@ export class Http1Requests {
     return connection
   }
 
-  /** A request that can be read and may not be written ends its connection, and not the process with all others. */
+  /**
+   * Node can parse some requests that it refuses to send. Such a request closes its own connection instead of crashing
+   * the process.
+   */
   #orClose(request: IncomingMessage, pass: () => void): void {
     try {
       pass()
@@ -145,7 +154,7 @@ export class Http1Requests {
     const served = this.#served.get(request.socket)
     if (!served || ++served.unanswered > MAX_PIPELINED) return void request.socket.destroy()
     response.once('close', () => served.unanswered--)
-    // What follows a request for another protocol may be meant for that one.
+    // Data after an upgrade request may belong to the other protocol.
     if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false
     const { connection } = served
     const call = callOf(request)
@@ -162,7 +171,7 @@ export class Http1Requests {
     pass(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
   }
 
-  /** A web socket: bytes from the moment at which the application has agreed to it. */
+  /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts it. */
   #onUpgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     const served = this.#served.get(socket)
     const call = callOf(request)
@@ -198,7 +207,7 @@ export class Http1Requests {
   }
 }
 
-/** Makes a request again at its destination, and hands the answer back. */
+/** Forwards a request to its destination and returns the response, with retries. */
 function pass(
   request: IncomingMessage,
   response: ServerResponse,
@@ -220,7 +229,7 @@ function pass(
     try {
       response.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
     } catch (error) {
-      // A status or text that can be read and may not be written.
+      // Node can receive some statuses and reason phrases that it refuses to send.
       context.onError(error)
       request.socket.destroy()
       return
@@ -235,7 +244,8 @@ function pass(
     if (response.destroyed || response.writableEnded) return
     if (!response.headersSent && passAgain(undefined)) return
     context.onError(error)
-    // A connection that was kept and has just ended: the caller sees it end, as without us, and may try again.
+    // If a reused keep-alive connection has just closed, close the caller's too. The caller may retry, as it would
+    // without a proxy.
     if (response.headersSent || forwarded.reusedSocket) request.socket.destroy()
     else refuse(response, context.failure)
   })
@@ -246,7 +256,7 @@ function pass(
   }
 }
 
-/** Answers in the place of a destination that has not done so in time, counted from the end of the request. */
+/** Sends a timeout response if the destination has not responded in time, counted from the end of the request. */
 function limitTime(request: IncomingMessage, response: ServerResponse, timeoutMs: number, clock: Clock): void {
   if (timeoutMs === 0) return
   request.once('end', () => {
@@ -266,7 +276,7 @@ function isWebSocket({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'websocket'
 }
 
-/** Writes a request anew to its destination; its body is the caller's to write. */
+/** Sends the request head to the destination. The calling code writes the body. */
 function forward(
   request: IncomingMessage,
   { agents }: Served,
@@ -284,13 +294,13 @@ function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 }
 
-/** Whether the answer to a request is written in chunks, behind which there is room for trailers. */
+/** Whether the response uses chunked encoding, which allows trailers. */
 function mayHaveTrailers({ method, httpVersion }: IncomingMessage, { headers, statusCode }: IncomingMessage): boolean {
   const hasBody = method !== 'HEAD' && statusCode !== 204 && statusCode !== 304
   return hasBody && httpVersion !== '1.0' && headers['transfer-encoding'] !== undefined
 }
 
-/** The headers that say where the body ends, besides those that are passed on as they came. */
+/** Returns the framing headers to add to the forwarded headers. */
 function framingOf({ headers, method = 'GET' }: IncomingMessage): string[] {
   if (headers['transfer-encoding'] !== undefined) return ['Transfer-Encoding', 'chunked']
   return headers['content-length'] !== undefined || WITHOUT_BODY.has(method) ? [] : ['Content-Length', '0']

@@ -1,32 +1,32 @@
 /**
- * How long the rules of a sidecar stay in force when its agent gives it no new ones.
+ * Expires a sidecar's proxy config when the agent stops providing updates.
  *
- * Old rules lack the intentions that were written since. When the agent answers and refuses, the sidecar has lost its rights,
- * and its rules expire soon. When the agent does not answer, it may only be restarting, and services have to go on without it
- * for much longer.
+ * A stale config lacks newer intentions. If the agent denies the request, the sidecar has lost its permissions and the
+ * config expires soon. If the agent is unreachable, it may only be restarting, so the config stays in effect for much
+ * longer.
  */
 import { type Clock, formatDuration, type Logger, type Timer } from '#base'
 
 const NS_PER_MS = 1e6
 
-/** Why a sidecar gets no new rules: its agent refuses, or does not answer. */
+/** Why a sidecar gets no updates: the agent denies its requests, or is unreachable. */
 export type Failure = 'refused' | 'unreachable'
 
-/** How long the last rules stay in force, by the reason why there are no new ones. */
+/** How long the last config stays in effect, by type of failure. */
 export type Grace = Readonly<Record<Failure, number>>
 
 export const GRACE_MS: Grace = { refused: 60_000, unreachable: 24 * 3_600_000 }
 
-/** Calls back when the last rules of a sidecar have expired. */
+/** Calls back when a sidecar's last config has expired. */
 export class RulesetExpiry {
   readonly #graceMs: Grace
   readonly #dependencies: { readonly clock: Clock; readonly log: Logger }
   readonly #onExpired: () => void
-  /** Why there are no new rules; undefined while there are. */
+  /** The current failure; undefined while updates work. */
   #reason: string | undefined
   #expiresAtMs = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
-  /** Whether the sidecar has ever got rules. */
+  /** Whether the sidecar has ever received a config. */
   #hasRules = false
 
   constructor(graceMs: Grace, dependencies: { readonly clock: Clock; readonly log: Logger }, onExpired: () => void) {
@@ -35,36 +35,40 @@ export class RulesetExpiry {
     this.#onExpired = onExpired
   }
 
-  /** The agent has sent the current rules. */
+  /** Records that the agent has sent the current config. */
   renewed(): void {
-    if (this.#hasRules && this.#reason !== undefined) this.#dependencies.log.info('the agent sends rules again')
+    if (this.#hasRules && this.#reason !== undefined)
+      this.#dependencies.log.info('receiving proxy config updates from the agent again')
     this.stop()
     this.#hasRules = true
     this.#reason = undefined
     this.#expiresAtMs = Number.POSITIVE_INFINITY
   }
 
-  /** The agent has refused to send them, or has not answered. Each new reason is logged once. */
+  /** Records a denied or failed request. Each new reason is logged once. */
   failed(failure: Failure, reason: string): void {
     const { clock, log } = this.#dependencies
     if (!this.#hasRules) {
-      if (reason !== this.#reason) log.warn('waiting for the rules of the agent', { reason })
+      if (reason !== this.#reason) log.warn('waiting for the proxy config from the agent', { reason })
       this.#reason = reason
       return
     }
     const nowMs = clock.nowMs()
     const hadExpired = this.#expiresAtMs <= nowMs
-    // The time runs from the first refusal, and from the first silence: later ones do not prolong it.
+    // Each grace period starts at the first failure of its type. Later failures do not extend it.
     this.#expiresAtMs = Math.min(this.#expiresAtMs, nowMs + this.#graceMs[failure])
     const leftMs = Math.max(0, this.#expiresAtMs - nowMs)
     if (reason !== this.#reason) {
-      log.warn('the agent sends no rules', { reason, 'last rules count for': formatDuration(leftMs * NS_PER_MS) })
+      log.warn('failed to fetch the proxy config from the agent', {
+        reason,
+        'last rules count for': formatDuration(leftMs * NS_PER_MS),
+      })
     }
     this.#reason = reason
     if (hadExpired) return
     this.#timer?.cancel()
     this.#timer = clock.after(leftMs, () => {
-      log.error('the last rules are too old: every connection is refused', { reason: this.#reason })
+      log.error('the last proxy config has expired: refusing all connections', { reason: this.#reason })
       this.#onExpired()
     })
   }

@@ -1,5 +1,5 @@
 /**
- * Follows the ruleset of a sidecar through the HTTP API of its agent, by blocking queries.
+ * Watches a sidecar's proxy config with blocking queries on the agent's HTTP API.
  */
 import { type BackoffLimits, type Clock, HanseError, type Logger, messageOf, type Random } from '#base'
 import { follow, type HttpClient, segment, valuesOf } from '#client'
@@ -8,15 +8,15 @@ import { proxyError } from '../errors.ts'
 import { refuseForeign } from '../foreign-server.ts'
 import { type Grace, RulesetExpiry } from './ruleset-expiry.ts'
 
-/** An agent that was started anew is back within seconds, and its sidecars must not wait long for it. */
+/** A restarted agent is back within seconds, and its sidecars must reconnect promptly. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
-/** A question is asked anew this often, which is how soon lost rights are noticed. */
+/** Wait time of each blocking query, which also bounds how long lost permissions go unnoticed. */
 const WAIT = '1m'
 const LEAVE_TIMEOUT_MS = 2_000
-/** Answers that say that this proxy may not be told, or is not registered. */
+/** Statuses that mean that this proxy is not authorized or not registered. */
 const REFUSALS: ReadonlySet<unknown> = new Set([401, 403, 404])
 
-/** Applies what the agent sends: a Sidecar. */
+/** Applies the configs that the agent sends. Implemented by Sidecar. */
 export interface Follower {
   apply(ruleset: SidecarRuleset): Promise<void>
   /** Closes everything until the next `apply()`. */
@@ -35,10 +35,10 @@ const questionOf = (proxyId: string) => ({
 })
 
 /**
- * Hands over the first ruleset and each that differs from the one before, until the signal is aborted. What was handed
- * over stays in force for a while when the agent tells nothing new; then the follower is closed, until it does.
+ * Applies the first proxy config and each change until the signal aborts. If updates fail, the last config stays in
+ * effect for a grace period. After that the sidecar is closed until updates resume.
  *
- * @throws SERVER_WITHOUT_PROXIES when there will never be a first one
+ * @throws SERVER_WITHOUT_PROXIES if the server can never provide a config
  */
 export async function followRuleset(
   proxyId: string,
@@ -64,16 +64,16 @@ export async function followRuleset(
     },
     onFailure: (error) => {
       if (!last) refuseForeign(error)
-      // Rules that cannot be applied, because of a port that is taken for example, are current all the same.
+      // A config that cannot be applied, for example because a port is in use, is still current.
       if (proxyError.is(error, 'SIDECAR_NOT_IN_FORCE')) log.error(messageOf(error))
       else expiry.failed(isRefusal(error) ? 'refused' : 'unreachable', messageOf(error))
     },
-    onRecovery: () => log.info('the rules of the agent are in force'),
+    onRecovery: () => log.info('applied the proxy config from the agent'),
   })
   expiry.stop()
 }
 
-/** Targets whose endpoints the server does not know yet, as after its restart, keep those of the ruleset before. */
+/** Targets with pending endpoints, as after a server restart, keep the endpoints from the previous config. */
 export function withKnownEndpoints(ruleset: SidecarRuleset, before: SidecarRuleset): SidecarRuleset {
   if (!ruleset.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return ruleset
   // The name of a target changes when a failover is added.
@@ -86,7 +86,11 @@ export function withKnownEndpoints(ruleset: SidecarRuleset, before: SidecarRules
   return { ...ruleset, Clusters: ruleset.Clusters.map((each) => ({ ...each, Targets: each.Targets.map(kept) })) }
 }
 
-/** The ruleset of this moment. @throws the agent's refusal */
+/**
+ * Fetches the current proxy config.
+ *
+ * @throws the agent's error
+ */
 export function readRuleset(proxyId: string, client: HttpClient): Promise<SidecarRuleset> {
   return client.get(questionOf(proxyId))
 }
@@ -95,11 +99,11 @@ function isRefusal(error: unknown): boolean {
   return error instanceof HanseError && REFUSALS.has(error.facts['statusCode'])
 }
 
-/** Tells the agent that a sidecar stops, so that callers go elsewhere before it does. */
+/** Notifies the agent that a sidecar is shutting down, so that callers move to other instances first. */
 export async function leaveAgent(proxyId: string, { client, log }: FollowDependencies): Promise<void> {
   try {
     await client.expect('DELETE', questionOf(proxyId).path, { timeoutMs: LEAVE_TIMEOUT_MS })
   } catch (error) {
-    log.warn('the agent was not told that this sidecar stops', { error: messageOf(error) })
+    log.warn('failed to notify the agent that this sidecar is stopping', { error: messageOf(error) })
   }
 }

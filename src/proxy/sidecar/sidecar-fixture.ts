@@ -1,5 +1,5 @@
 /**
- * Two sidecars of a test over real sockets, with certificates of one authority, and what they are told.
+ * Test fixture: two sidecars on real sockets, with certificates from one CA, and their proxy configs.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -12,7 +12,7 @@ import { HANDSHAKE_LIMITS, type HandshakeLimits } from './inbound.ts'
 import { Sidecar } from './sidecar.ts'
 
 export const LOOPBACK = '127.0.0.1'
-/** So many ports taken in a row are no accident, but a fault of the sidecar. */
+/** This many ports in use in a row indicate a bug in the sidecar, not bad luck. */
 const MAX_LISTEN_ATTEMPTS = 3
 const environment = { clock: systemClock, random: systemRandom }
 const ca = createCertificateAuthority({ days: 1, domain: 'consul' }, environment)
@@ -48,10 +48,10 @@ export async function listening(server: Server): Promise<number> {
   return address.port
 }
 
-/** Ports that are never chosen again: the sidecar that one was chosen for may not listen at it yet. */
+/** Ports that were already handed out. They are never reused, because their sidecar may not be listening yet. */
 const given = new Set<number>()
 
-/** A port that is free now, below those that the system gives to outgoing connections, which might take it meanwhile. */
+/** Returns a free port below the ephemeral range, so that no outgoing connection takes it in the meantime. */
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = 16_000 + systemRandom.int(16_000)
@@ -69,8 +69,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * Tells a sidecar a ruleset that has it listen at a free port. Another process may take that port before the sidecar listens,
- * and then another one is chosen.
+ * Applies a config that makes a sidecar listen on a free port. Picks another port if a different process takes it
+ * first.
  *
  * @returns the port
  */
@@ -87,7 +87,7 @@ async function applyAtFreePort(proxy: Sidecar, rulesetAt: (port: number) => Side
   }
 }
 
-/** Answers with all that it was sent, when the caller has said that it is all. */
+/** A server that echoes everything that it received once the client half-closes. */
 export function echoAtEnd(): Server {
   return createServer({ allowHalfOpen: true }, async (socket) => {
     const parts: Buffer[] = []
@@ -164,15 +164,15 @@ interface Change {
   readonly issuer?: PemPair
   readonly rules?: Wanted['rules']
   readonly protocol?: string
-  /** In the place of one that echoes. */
+  /** Replaces the echo server. */
   readonly app?: Server
-  /** Of api's sidecar. */
+  /** The clock of api's sidecar. */
   readonly clock?: Clock
   readonly random?: Random
   readonly limits?: HandshakeLimits
 }
 
-/** web's sidecar before api's, over an application that echoes. */
+/** Starts web's sidecar, with api's sidecar as its upstream and an echo server as api's application. */
 export async function pair(change: Change = {}) {
   const { identity = spiffe('api'), issuer = ca, rules = [], protocol = 'tcp' } = change
   const app = await listening(change.app ?? echoAtEnd())
@@ -180,14 +180,18 @@ export async function pair(change: Change = {}) {
   const apiPort = await applyAtFreePort(api.proxy, (port) =>
     rulesetOf({ service: 'api', port, app, rules, issuer, protocol }),
   )
-  // Nobody calls web from the mesh, so the system may choose that port.
+  // Nothing calls web from the mesh, so its public listener can use an ephemeral port.
   const upstreamPort = await applyAtFreePort(web.proxy, (port) =>
     rulesetOf({ service: 'web', port: 0, upstream: { port, to: apiPort, identity } }),
   )
   return { api, web, app, apiPort, upstreamPort }
 }
 
-/** Sends all, says that it is all, and reads until the end. @param at - a port, or the path of a Unix socket */
+/**
+ * Sends the data, half-closes, and reads the whole response.
+ *
+ * @param at - a port, or the path of a Unix socket
+ */
 export async function call(at: number | string, sent: Buffer): Promise<Buffer> {
   const where = typeof at === 'string' ? { path: at } : { host: LOOPBACK, port: at }
   const socket: Socket = connect({ ...where, allowHalfOpen: true })
@@ -197,5 +201,5 @@ export async function call(at: number | string, sent: Buffer): Promise<Buffer> {
   return Buffer.concat(parts)
 }
 
-/** What an intention says of one caller. */
+/** An intention rule for one caller. */
 export const rule = (source: string, Action: string) => ({ Source: source, Principal: `^${spiffe(source)}$`, Action })

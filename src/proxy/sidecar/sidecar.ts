@@ -1,9 +1,9 @@
 /**
- * The built-in sidecar: mutual TLS for one service, both ways, as a ruleset says it.
+ * The built-in sidecar: inbound and outbound mTLS for one service, driven by its proxy config.
  *
- * Inbound (inbound.ts): a caller with a certificate of the federation → intentions decide by its identity → the
- * application. Outbound (outbound.ts): the application calls a local address → an endpoint of the target → nothing is sent
- * before the certificate there is the target's. Exposed (exposed.ts): paths of the application without the mesh.
+ * Inbound (inbound.ts) verifies the caller's certificate, enforces intentions and forwards to the application. Outbound
+ * (outbound.ts) accepts the application's local connections and forwards them to an endpoint of the target, after
+ * verifying its identity. Exposed (exposed.ts) serves selected paths without mTLS.
  *
  * Source: docs/protocol/federation.md §7, §8, §10.
  */
@@ -19,14 +19,14 @@ import { unsupportedSettings } from './unsupported.ts'
 
 type Direction = keyof SidecarRuleset['TLS']
 
-/** Carries the calls to and of one service, as the last ruleset says. */
+/** Proxies one service's inbound and outbound traffic according to the latest proxy config. */
 export class Sidecar {
   readonly #dependencies: SidecarDependencies
   readonly #inbound: Inbound
   readonly #outbound: Outbound
   readonly #exposed: Exposed
   readonly #identities = new Map<Direction, TlsIdentity>()
-  /** Settings without effect that the log has named. */
+  /** The unsupported settings that have already been logged. */
   #named: ReadonlySet<string> = new Set()
 
   constructor(dependencies: SidecarDependencies, limits: HandshakeLimits = HANDSHAKE_LIMITS) {
@@ -42,9 +42,9 @@ export class Sidecar {
   }
 
   /**
-   * Takes a ruleset into force. Connections that its intentions do not allow are closed; all others stay.
+   * Applies a proxy config. Connections that its intentions deny are closed; all others stay open.
    *
-   * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED naming the listener; all others are open
+   * @throws LISTEN_IN_USE, LISTEN_FAILED or SOCKET_FAILED, naming the listener; the other listeners are still opened
    */
   async apply(ruleset: SidecarRuleset): Promise<void> {
     this.#nameUndone(ruleset)
@@ -56,15 +56,15 @@ export class Sidecar {
   }
 
   /**
-   * Takes no more calls from the mesh, and resolves when those under way have ended, or when the time is over. The
-   * application may go on calling until then: what it answers may need it.
+   * Stops accepting inbound connections, and resolves when requests in progress have finished or the timeout expires.
+   * Outbound connections keep working until then, because the application may need them to respond.
    */
   async drain(timeoutMs: number): Promise<void> {
     this.#inbound.stopListening()
     await drain(() => [...this.#inbound.drainables, ...this.#outbound.drainables], timeoutMs, this.#dependencies.clock)
   }
 
-  /** Closes all listeners and cuts all connections. A new ruleset opens it again. */
+  /** Closes all listeners and destroys all connections. Applying a new config reopens the sidecar. */
   close(): void {
     this.#inbound.close()
     this.#outbound.close()
@@ -80,7 +80,7 @@ export class Sidecar {
     this.#named = unsupported
   }
 
-  /** The same object for as long as its content is the same: secure contexts are made once for each. */
+  /** Returns the same object while the content is unchanged, because a secure context is created once per object. */
   #identityOf({ Leaf, Roots, TLS }: SidecarRuleset, direction: Direction): TlsIdentity {
     const { MinVersion, CipherSuites } = TLS[direction]
     const next: TlsIdentity = {

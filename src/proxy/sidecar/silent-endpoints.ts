@@ -1,21 +1,21 @@
 /**
- * Endpoints of upstreams that have not answered, though they are healthy as far as the catalog knows.
+ * Passive health tracking: upstream endpoints that failed to connect although the catalog reports them as healthy.
  *
- * New connections try them last for a while. Connections that are kept have gone on to another target by then: they stay there
- * until one of the endpoints before it answers again.
+ * New connections try these endpoints last for a while. Pooled connections that have failed over to another target stay
+ * there until a higher-priority endpoint is reachable again.
  */
 import { type Clock, formatHostPort } from '#base'
 import type { DialAttempt, RulesetTarget, SidecarRuleset } from '#mesh'
 
-/** For this long an endpoint that did not answer is tried after all others. */
+/** How long an endpoint that failed is tried last. */
 export const AVOID_MS = 10_000
 
-/** Remembers which endpoints, and which targets as a whole, have not answered. */
+/** Tracks unreachable endpoints and targets. */
 export class SilentEndpoints {
   readonly #clock: Clock
-  /** Endpoints, and until when they are avoided. */
+  /** The time until which each endpoint is avoided. */
   readonly #avoided = new Map<string, number>()
-  /** Targets of which nobody has answered since an endpoint did not. */
+  /** Targets that have had no successful connection since their last failure. */
   readonly #targets = new Set<string>()
 
   constructor(clock: Clock) {
@@ -41,7 +41,10 @@ export class SilentEndpoints {
     return this.#targets.has(Name)
   }
 
-  /** Forgets all that is not healthy now: when the catalog says that it is again, it is worth a try at once. */
+  /**
+   * Forgets endpoints that the catalog reports as unhealthy, so that they are tried immediately when they become
+   * healthy again.
+   */
   forgetUnhealthy({ Clusters }: SidecarRuleset): void {
     if (this.#avoided.size === 0 && this.#targets.size === 0) return
     const targets = Clusters.flatMap(({ Targets }) => Targets)
@@ -54,7 +57,7 @@ export class SilentEndpoints {
   }
 }
 
-/** Behind a gateway's address there is one endpoint for each name. */
+/** The key includes the SNI, because one gateway address serves many targets. */
 function addressOf({ target, endpoint }: DialAttempt): string {
   return `${target.SNI} ${formatHostPort(endpoint.Address, endpoint.Port)}`
 }

@@ -1,12 +1,12 @@
 /**
- * What a ruleset asks for that the built-in sidecar does not do. It is said by name, in the sidecar's log and by
- * `hanse connect proxy -check`, because a setting that is ignored in silence is taken to be in force.
+ * Lists the settings in a proxy config that the built-in sidecar does not support. They are reported in the sidecar's
+ * log and by `hanse connect proxy -check`, because users would assume that a silently ignored setting is in effect.
  */
 import type { HeaderModifiers, ServiceRoute } from '#codec'
 import { KNOWN_RETRY_CONDITIONS, type RulesetUpstream, type SidecarRuleset } from '#mesh'
 import { isChangeable } from './headers.ts'
 
-/** Settings of a proxy that its ruleset says in another way, and that are carried out. */
+/** The opaque `Config` keys that are supported, through typed fields of the proxy config. */
 const SUPPORTED: ReadonlySet<string> = new Set([
   'bind_address',
   'bind_port',
@@ -15,21 +15,21 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   'max_inbound_connections',
   'protocol',
 ])
-/** The same for upstreams. */
+/** The supported opaque `Config` keys of upstreams. */
 const SUPPORTED_FOR_UPSTREAMS: ReadonlySet<string> = new Set([
   'connect_timeout_ms',
   'limits',
   'mesh_gateway',
   'protocol',
 ])
-/** The newest TLS is spoken with whoever knows it. */
+/** A maximum version is not supported: the sidecar always offers the newest TLS version. */
 const OLD_TLS: ReadonlySet<string> = new Set(['TLSv1_0', 'TLSv1_1', 'TLSv1_2'])
-/** Endpoints are taken at random, by weight. */
+/** The sidecar picks endpoints at random, by weight. */
 const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin'])
-/** Envoy replaces such a word in a header by a fact about the request. */
+/** Matches an Envoy format variable in a header value. */
 const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+(\(.*\))?%/
 
-/** The settings that have no effect here, each once. */
+/** Returns the distinct settings that have no effect on the built-in sidecar. */
 export function unsupportedSettings(ruleset: SidecarRuleset): readonly string[] {
   const { Unsupported, Config, Upstreams, TLS, Transparent, Public, AccessLogs, Extensions } = ruleset
   return [
@@ -79,9 +79,9 @@ function unsupportedOfHeaders(changes: HeaderModifiers | null | undefined): stri
   const values = [...Object.entries(changes?.Add ?? {}), ...Object.entries(changes?.Set ?? {})]
   const names = [...values, ...(changes?.Remove ?? []).map((name): [string, string] => [name, ''])]
   return [
-    ...names.filter(([name, value]) => !isChangeable(name, value)).map(([name]) => `a change of header "${name}"`),
+    ...names.filter(([name, value]) => !isChangeable(name, value)).map(([name]) => `modifying header "${name}"`),
     ...values
       .filter(([, value]) => ENVOY_VARIABLE.test(value))
-      .map(([name]) => `a variable of Envoy in header "${name}"`),
+      .map(([name]) => `an Envoy variable in header "${name}"`),
   ]
 }

@@ -1,5 +1,5 @@
 /**
- * A discovery chain in plain words: a tree of lines, each with the config entry that it comes from.
+ * Explains a discovery chain in plain language, as a tree of lines that each name the config entry responsible.
  */
 import { formatDuration } from '#base'
 import type {
@@ -13,23 +13,23 @@ import type {
 import { type ChainFacts, entryKey } from './gather-chain.ts'
 import { matchWords } from './match-words.ts'
 
-/** One line of the tree; those below it that are deeper belong to it. */
+/** One line of the tree. The deeper lines that follow it are its children. */
 export interface ExplainedLine {
   readonly Depth: number
   readonly Text: string
-  /** Such as `service-router/api`, or the caller whose settings say so; empty for what is so without any entry. */
+  /** The config entry, such as `service-router/api`, or the caller's upstream settings; empty for default behavior. */
   readonly Source: string
 }
 
-/** Where the calls of a service go. */
+/** An explanation of how traffic to a service is routed. */
 export interface ExplainedChain {
   readonly Service: string
-  /** Where the caller is. */
+  /** The caller's datacenter. */
   readonly Datacenter: string
   readonly Lines: readonly ExplainedLine[]
 }
 
-/** Explains a chain to people. */
+/** Builds a human-readable explanation of a chain. */
 export function explainChain(facts: ChainFacts): ExplainedChain {
   const { destination: Service, datacenter: Datacenter } = facts.question
   return { Service, Datacenter, Lines: new Explanation(facts).lines() }
@@ -45,7 +45,7 @@ class Explanation {
 
   lines(): readonly ExplainedLine[] {
     const { chain } = this.#facts
-    this.#say(0, `${chain.ServiceName} is called by ${chain.Protocol}`, this.#sourceOfProtocol())
+    this.#say(0, `${chain.ServiceName} uses protocol ${chain.Protocol}`, this.#sourceOfProtocol())
     this.#follow(chain.ServiceName, chain.StartNode, 1)
     return this.#lines
   }
@@ -59,7 +59,7 @@ class Explanation {
     return entry?.Kind === kind ? (entry as EntryOf<K>) : undefined
   }
 
-  /** What the caller's own settings say, where they differ from what the entries of the called service say. */
+  /** The source label for settings in which the caller overrides the destination's config entries. */
   get #caller(): string {
     return `upstream settings of ${this.#facts.question.source}`
   }
@@ -72,7 +72,7 @@ class Explanation {
     return everyone?.Protocol || everyone?.Config?.['protocol'] ? 'proxy-defaults/global' : ''
   }
 
-  /** @param service - as what leads here names it: a redirect may lead on from it */
+  /** @param service - the service name before any redirects */
   #follow(service: string, key: string, depth: number): void {
     const node = this.#facts.chain.Nodes?.[key]
     if (!node) return
@@ -85,7 +85,7 @@ class Explanation {
     const routes = Routes ?? []
     for (const [at, route] of routes.entries()) {
       const { Match, Destination } = route?.Definition ?? {}
-      // The compiler adds the last: it takes what no route of the entry does.
+      // The compiler adds the last route, a catch-all for requests that match none of the entry's routes.
       const isRest = at === routes.length - 1
       const words = [isRest ? 'all other requests' : matchWords(Match?.HTTP ?? null), ...wordsOf(Destination ?? null)]
       this.#say(depth, words.join(', '), isRest ? '' : `service-router/${service}`)
@@ -102,7 +102,7 @@ class Explanation {
     }
   }
 
-  /** @returns the depth behind the last redirect */
+  /** @returns the depth after the last redirect */
   #redirects(service: string, depth: number): number {
     const seen = new Set<string>()
     let [name, at] = [service, depth]
@@ -128,21 +128,21 @@ class Explanation {
     this.#target(depth, '', target, resolver.Default ? '' : entry)
     const isOwnTimeout = Number(this.#entry('service-resolver', target.Service)?.ConnectTimeout ?? 0) > 0
     const isCallers = Number(this.#facts.overrides.overrideConnectTimeoutNs ?? 0) === Number(resolver.ConnectTimeout)
-    const timeout = `a connection is given up after ${formatDuration(resolver.ConnectTimeout)}`
+    const timeout = `connect timeout ${formatDuration(resolver.ConnectTimeout)}`
     this.#say(depth + 1, timeout, isCallers ? this.#caller : isOwnTimeout ? entry : '')
     if (Number(resolver.RequestTimeout) > 0) {
-      this.#say(depth + 1, `a request is given up after ${formatDuration(resolver.RequestTimeout)}`, entry)
+      this.#say(depth + 1, `request timeout ${formatDuration(resolver.RequestTimeout)}`, entry)
     }
     if (Number(resolver.RequestTimeout) < 0) this.#say(depth + 1, 'requests have no timeout', entry)
-    if (LoadBalancer?.Policy) this.#say(depth + 1, `balanced by ${LoadBalancer.Policy}`, entry)
-    for (const other of others) this.#target(depth + 1, 'when none of them is healthy: ', other, entry)
+    if (LoadBalancer?.Policy) this.#say(depth + 1, `load balancing policy ${LoadBalancer.Policy}`, entry)
+    for (const other of others) this.#target(depth + 1, 'failover if none is healthy: ', other, entry)
   }
 
   #target(depth: number, when: string, target: DiscoveryTarget, source: string): void {
     const { Service, ServiceSubset, Datacenter, Subset } = target
     const filter = Subset.Filter === '' ? '' : ` (${Subset.Filter})`
     const subset = ServiceSubset === '' ? '' : `, subset ${ServiceSubset}${filter}`
-    const passing = Subset.OnlyPassing ? ', only those without a warning' : ''
+    const passing = Subset.OnlyPassing ? ', only passing instances' : ''
     this.#say(depth, `${when}instances of ${Service} in ${Datacenter}${subset}${passing}`, source)
     if (Datacenter === this.#facts.question.datacenter) return
     this.#say(depth + 1, this.#way(target), this.#sourceOfGateway(target))
@@ -162,14 +162,14 @@ class Explanation {
   }
 }
 
-/** What a route does with its requests besides sending them on. */
+/** Describes a route's rewrite, timeout and retries. */
 function wordsOf(destination: RouteDestination | null): readonly string[] {
   if (!destination) return []
   const { PrefixRewrite, RequestTimeout, NumRetries } = destination
   return [
-    ...(PrefixRewrite === '' ? [] : [`with ${PrefixRewrite} in the place of that path`]),
-    ...(Number(RequestTimeout) > 0 ? [`given up after ${formatDuration(RequestTimeout)}`] : []),
+    ...(PrefixRewrite === '' ? [] : [`prefix rewritten to ${PrefixRewrite}`]),
+    ...(Number(RequestTimeout) > 0 ? [`timeout ${formatDuration(RequestTimeout)}`] : []),
     ...(Number(RequestTimeout) < 0 ? ['without a timeout'] : []),
-    ...(NumRetries > 0 ? [`tried again up to ${NumRetries} times`] : []),
+    ...(NumRetries > 0 ? [`retried up to ${NumRetries} times`] : []),
   ]
 }

@@ -1,5 +1,5 @@
 /**
- * Asks for the chain that a caller gets, and for the config entries that have a say in it.
+ * Fetches the discovery chain that a caller gets, and the config entries that shape it.
  */
 import { foldCase } from '#base'
 import {
@@ -19,31 +19,31 @@ import type { Asker } from '../asker.ts'
 import { type Asked, answerOr, type CallQuestion } from '../facts.ts'
 import { chainQuestionOf, upstreamOf } from '../upstream.ts'
 
-/** Whose chain is asked for, and who calls; the caller is empty for anyone. */
+/** The destination and the caller. An empty `source` means any caller. */
 export type ChainQuestion = Pick<CallQuestion, 'source' | 'destination' | 'datacenter' | 'target'>
 
-/** The services of a long chain whose entries are read; of others it is not said where something comes from. */
+/** Maximum number of services whose entries are read. Lines about other services name no source. */
 const MAX_SERVICES = 100
 
 export interface FoundChain {
   /** The ID of the caller's upstream. */
   readonly id: string
-  /** What the caller overrides. */
+  /** The caller's overrides. */
   readonly overrides: UpstreamQuestion['chain']
   readonly chain: Asked<CompiledDiscoveryChain>
 }
 
-/** A chain with the entries that it is made of. */
+/** A chain and the entries that it was compiled from. */
 export interface ChainFacts extends Omit<FoundChain, 'chain'> {
   readonly question: ChainQuestion
   readonly chain: CompiledDiscoveryChain
-  /** By kind and name, as entryKey() writes them. */
+  /** Keyed by entryKey(). */
   readonly entries: ReadonlyMap<string, ConfigEntry>
 }
 
 export const entryKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
 
-/** The chain that the sidecar of a caller gets, or would get. */
+/** Fetches the chain that a caller's sidecar gets, or would get. */
 export async function gatherChain(
   asker: Asker,
   question: ChainQuestion,
@@ -82,7 +82,11 @@ async function defaultsOf(
   )
 }
 
-/** Everything that explains a chain. @throws what the caller is refused the chain with */
+/**
+ * Fetches everything that is needed to explain a chain.
+ *
+ * @throws the error of the chain query
+ */
 export async function gatherExplained(asker: Asker, question: ChainQuestion): Promise<ChainFacts> {
   const sidecar = question.source === '' ? undefined : await sidecarOf(asker, question)
   const { id, overrides, chain } = await gatherChain(asker, question, { sidecar, trustDomain: '' })
@@ -96,7 +100,7 @@ export async function gatherExplained(asker: Asker, question: ChainQuestion): Pr
   }
   await read('proxy-defaults', 'global')
   const names = servicesOf(chain.value)
-  // What a redirect leads to may redirect, too: the set grows while it is gone through.
+  // A redirect's target may redirect too, so the set grows during iteration.
   for (const name of names) {
     const [resolver] = await Promise.all([read('service-resolver', name), read('service-defaults', name)])
     const next = resolver?.Kind === 'service-resolver' ? resolver.Redirect?.Service : undefined
@@ -116,7 +120,7 @@ async function sidecarOf(asker: Asker, question: ChainQuestion): Promise<NodeSer
   return sidecars.find((each) => upstreamOf(each, question)) ?? sidecars[0]
 }
 
-/** The services that a chain names, the one that is called first. */
+/** Returns the services that a chain references, starting with the destination. */
 function servicesOf({ ServiceName, Nodes, Targets }: CompiledDiscoveryChain): Set<string> {
   const nodes = Object.values(Nodes ?? {})
   const named = [

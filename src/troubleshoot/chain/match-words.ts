@@ -1,5 +1,5 @@
 /**
- * What a request must be like to take a route, in words.
+ * Describes a route's match conditions in plain language.
  */
 import type { RouteHttpMatch } from '#codec'
 
@@ -14,14 +14,14 @@ type Condition = { readonly Name: string; readonly Invert?: boolean } & {
   readonly [K in (typeof TESTS)[number][0]]?: string
 }
 
-/** Says which requests a route takes. */
+/** Describes the requests that a route matches. */
 export function matchWords(match: RouteHttpMatch | null): string {
   const { PathExact, PathPrefix, PathRegex, Methods, Header, QueryParam } = match ?? {}
   const conditions = [
     (Methods ?? []).join(' or '),
     PathExact && `path ${PathExact}`,
     PathPrefix && `path ${PathPrefix}…`,
-    PathRegex && `path like ${PathRegex}`,
+    PathRegex && `path matching ${PathRegex}`,
     ...(Header ?? []).map((each) => `header ${conditionWords(each)}`),
     ...(QueryParam ?? []).map((each) => `parameter ${conditionWords(each)}`),
   ].filter((text) => text)
@@ -31,6 +31,6 @@ export function matchWords(match: RouteHttpMatch | null): string {
 function conditionWords(condition: Condition): string {
   const tests = TESTS.flatMap(([name, words]) => (condition[name] ? [`${words} ${condition[name]}`] : []))
   const { Name, Invert = false } = condition
-  if (tests.length === 0) return `${Name} is ${Invert ? 'absent' : 'there'}`
+  if (tests.length === 0) return `${Name} is ${Invert ? 'absent' : 'present'}`
   return `${Name} ${Invert ? 'not: ' : ''}${tests.join(', ')}`
 }

@@ -1,5 +1,5 @@
 /**
- * The clusters that an upstream's chain leads to, with the endpoints of each.
+ * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
  */
 import { MadeOnce } from '#base'
 import type { LoadBalancer } from '#codec'
@@ -13,10 +13,10 @@ import { upstreamTls } from './tls.ts'
 import { RETRY_BUDGET, upstreamLimits } from './upstream-limits.ts'
 import { HEALTHY_ONLY, seconds } from './values.ts'
 
-/** Who calls upstreams. */
+/** The proxy config fields of any proxy that has upstreams. */
 type Caller = Pick<SidecarRuleset, 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
 
-/** The clusters of all upstreams, each once. */
+/** Returns the deduplicated clusters of all upstreams. */
 export function upstreamClusters(ruleset: Caller): Cluster[] {
   const byName = new Map(ruleset.Clusters.map((cluster) => [cluster.Name, cluster]))
   return ruleset.Upstreams.flatMap((upstream) =>
@@ -29,7 +29,7 @@ export function upstreamClusters(ruleset: Caller): Cluster[] {
   )
 }
 
-/** One cluster for each target, and one over them where there are several. */
+/** Returns one cluster per target, plus an aggregate cluster for failover if there are several targets. */
 function clustersOf(
   ruleset: Caller,
   cluster: RulesetCluster,
@@ -85,11 +85,11 @@ function targetCluster(
   }
 }
 
-/** The upstream whose settings a cluster has: the first that routes to it. */
+/** Returns the upstream whose settings apply to a cluster: the first that routes to it. */
 export const upstreamOfCluster = (upstreams: readonly RulesetUpstream[], name: string): RulesetUpstream | undefined =>
   upstreams.find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
 
-/** The endpoints of all clusters that ask for theirs. */
+/** Returns the endpoints of all EDS clusters. */
 export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)
 
 /** A target keeps all requests while it has a healthy endpoint. By default Envoy fails over a share of them below 72 % health. */
@@ -97,7 +97,7 @@ const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisionin
 
 const made = new MadeOnce<readonly LoadAssignment[]>()
 
-/** The endpoints of one cluster: the same objects for all proxies that have it. */
+/** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
 export const clusterEndpoints = (cluster: RulesetCluster): readonly LoadAssignment[] =>
   made.get([cluster], () => {
     const all = cluster.Targets.flatMap(({ Name, Endpoints }) => assignments(Name, Endpoints))

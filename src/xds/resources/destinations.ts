@@ -1,6 +1,6 @@
 /**
- * Addresses outside of the mesh that terminating gateways lead to, as a transparent sidecar's listener knows them: an IP address by
- * itself, a host name by the TLS of the connection or by the request.
+ * Transparent proxy resources for external destinations behind terminating gateways. The outbound listener matches an
+ * IP destination by address, and a host name by SNI or Host header.
  */
 import { isIP } from 'node:net'
 import { datacenterSni, type SidecarRuleset, seesRequests, type TransparentDestination } from '#mesh'
@@ -19,14 +19,17 @@ type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
 type Predicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredicate'>
 
-/** Requests without TLS: encrypted ones at the same port are not for us. */
+/** Matches only plaintext HTTP. TLS traffic to the same port is not intercepted. */
 const PLAIN_REQUESTS = { transport_protocol: 'raw_buffer', application_protocols: ['http/1.0', 'http/1.1', 'h2c'] }
 
 const isHttp = ({ Protocol }: TransparentDestination) => seesRequests(Protocol)
 const isNamed = ({ Address }: TransparentDestination) => isIP(Address) === 0
 const portsOf = (destinations: readonly TransparentDestination[]) => [...new Set(destinations.map(({ Port }) => Port))]
 
-/** One chain for each address, and one for all addresses of a port that are told apart by requests. */
+/**
+ * Returns one filter chain per L4 destination, and one per port for all HTTP destinations, which are distinguished by
+ * Host header.
+ */
 export function destinationChains(ruleset: SidecarRuleset): FilterChain[] {
   const { Destinations } = ruleset.Transparent
   const byConnection = Destinations.filter((each) => !isHttp(each)).map((each): FilterChain => {
@@ -52,7 +55,10 @@ export function destinationChains(ruleset: SidecarRuleset): FilterChain[] {
 const routesName = ({ TrustDomain, Datacenter }: SidecarRuleset, port: number) =>
   `destination.${port}.~http.default.${datacenterSni(TrustDomain, Datacenter)}`
 
-/** The routes of each port by host. What is for another host goes on to it, unless only the mesh may be called. */
+/**
+ * Returns each port's routes by host. Requests for other hosts pass through to their original destination, unless only
+ * mesh destinations are allowed.
+ */
 export function destinationRoutes(ruleset: SidecarRuleset): RouteConfiguration[] {
   const { Destinations, MeshOnly } = ruleset.Transparent
   const requests = Destinations.filter(isHttp)
@@ -64,7 +70,7 @@ export function destinationRoutes(ruleset: SidecarRuleset): RouteConfiguration[]
       )
     return {
       name: routesName(ruleset, port),
-      // Requests to other hosts get no timeouts for sharing a port with a destination.
+      // Requests to other hosts must not get timeouts just because they share a port with a destination.
       virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(ELSEWHERE, '*', NO_TIMEOUTS)])],
       validate_clusters: true,
       ignore_port_in_host_matching: true,
@@ -78,7 +84,7 @@ const hostOf = (cluster: string, domain: string, action: Action) => ({
   routes: [{ match: { prefix: '/' }, route: { cluster, ...action } }],
 })
 
-/** The filters that find names in connections, at those ports alone that have destinations with names. */
+/** Returns the TLS and HTTP inspectors, enabled only on the ports whose destinations are matched by name. */
 export function inspectors(destinations: readonly TransparentDestination[]): ListenerFilter[] {
   const requests = destinations.filter(isHttp)
   const names = destinations.filter((each) => isHttp(each) || isNamed(each))
@@ -100,7 +106,7 @@ function exceptAt(ports: readonly number[]): Predicate {
   return { not_match: rules.length === 1 ? rules[0]! : { or_match: { rules } } }
 }
 
-/** One cluster for each address: the gateway knows by its name where to go. */
+/** Returns one cluster per destination address. Its SNI tells the terminating gateway where to connect. */
 export const destinationClusters = ({ Service, Transparent, TLS }: SidecarRuleset): Cluster[] =>
   Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) => ({
     name: Name,
@@ -114,6 +120,6 @@ export const destinationClusters = ({ Service, Transparent, TLS }: SidecarRulese
     ...http2Options(Protocol),
   }))
 
-/** The gateways that lead to each. */
+/** Returns the terminating gateway endpoints of each destination. */
 export const destinationEndpoints = ({ Transparent }: SidecarRuleset): LoadAssignment[] =>
   Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => assignments(Name, Endpoints))

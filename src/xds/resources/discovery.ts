@@ -1,5 +1,5 @@
 /**
- * How Envoy finds the endpoints of a cluster: it asks for addresses, and looks up names itself.
+ * Service discovery type of a cluster: EDS for IP addresses, and DNS resolution by Envoy for host names.
  */
 import { isIP } from 'node:net'
 import { MadeInStretches } from '#base'
@@ -8,10 +8,13 @@ import { type Message, typed } from '../messages.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { ADS, addressOf } from './values.ts'
 
-/** What a name means that has several addresses: as many endpoints, or one that is now here and now there. */
+/**
+ * How a host name with several addresses is treated: as one endpoint per address (STRICT_DNS), or as a single endpoint
+ * (LOGICAL_DNS).
+ */
 export type NameMeaning = 'STRICT_DNS' | 'LOGICAL_DNS'
 
-/** The meaning that people chose for a gateway; `otherwise` where they did not. */
+/** Returns a gateway's configured `envoy_dns_discovery_type`, or `otherwise` if none is set. */
 export function nameMeaning(config: Readonly<Record<string, unknown>>, otherwise: NameMeaning): NameMeaning {
   const said = String(config['envoy_dns_discovery_type'] ?? '').toUpperCase()
   return said === 'STRICT_DNS' || said === 'LOGICAL_DNS' ? said : otherwise
@@ -22,7 +25,7 @@ const named = new MadeInStretches((endpoints: readonly RulesetEndpoint[]) =>
 )
 const isNamed = (endpoints: readonly RulesetEndpoint[]) => named.get(endpoints).length > 0
 
-/** How a cluster comes to its endpoints. */
+/** Returns a cluster's discovery settings. */
 export function discoveryOf(
   name: string,
   endpoints: readonly RulesetEndpoint[],
@@ -33,10 +36,10 @@ export function discoveryOf(
   return lookUp(endpoints.length === 1 ? meaning : 'STRICT_DNS', loadAssignment(name, endpoints))
 }
 
-/** Many machines have no route to the addresses of version 6 that they find. */
+/** Many hosts have no route to the IPv6 addresses that they resolve. */
 const FAMILY = 'V4_PREFERRED'
 
-/** A cluster whose names Envoy looks up. */
+/** Settings for a cluster that Envoy resolves with DNS. */
 export const lookedUp = (
   type: NameMeaning,
   load_assignment: LoadAssignment,
@@ -46,7 +49,7 @@ export const lookedUp = (
   load_assignment,
 })
 
-/** A cluster whose names have other addresses at any time: Envoy looks them up every second. */
+/** Settings for a DNS cluster whose addresses change frequently: Envoy resolves it every second. */
 export const lookedUpOften = (meaning: NameMeaning, load_assignment: LoadAssignment): Partial<Cluster> => ({
   cluster_type: {
     name: 'envoy.clusters.dns',
@@ -59,13 +62,13 @@ export const lookedUpOften = (meaning: NameMeaning, load_assignment: LoadAssignm
   load_assignment,
 })
 
-/** The endpoints of a cluster that asks for them; none where they stand in the cluster itself. */
+/** Returns a cluster's EDS resource; none for a DNS cluster, whose endpoints are inline. */
 export const assignments = (name: string, endpoints: readonly RulesetEndpoint[]): LoadAssignment[] =>
   isNamed(endpoints) ? [] : [loadAssignment(name, endpoints)]
 
 const made = new WeakMap<RulesetEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()
 
-/** The same object for the same endpoint: of thousands in a cluster, one changes. */
+/** Memoized per endpoint, because typically only one of a cluster's thousands of endpoints changes. */
 function lbEndpoint(endpoint: RulesetEndpoint): Message<'envoy.config.endpoint.v3.LbEndpoint'> {
   const known = made.get(endpoint)
   if (known) return known

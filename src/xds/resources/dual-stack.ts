@@ -8,7 +8,10 @@ import type { SidecarRuleset } from '#mesh'
 import type { Listener } from './kinds.ts'
 import { addressOf } from './values.ts'
 
-/** The listener, also bound to the other IP family: to its loopback address for a listener on loopback, else to all its addresses. */
+/**
+ * Also binds the listener in the other IP family: to the loopback address for a loopback listener, otherwise to the
+ * wildcard address.
+ */
 export function withBothFamilies({ Config }: SidecarRuleset, listener: Listener): Listener {
   const { address = '', port_value: Port = 0 } = listener.address?.socket_address ?? {}
   if (String(Config['dual_stack']) !== 'true' || address === '') return listener

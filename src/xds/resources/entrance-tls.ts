@@ -1,5 +1,5 @@
 /**
- * TLS with callers from outside of the mesh, who need no certificate.
+ * TLS termination on ingress and API gateways, for external clients that need no client certificate.
  */
 import { dirname } from 'node:path'
 import { type EntranceListener, type EntranceRuleset, seesRequests } from '#mesh'
@@ -10,7 +10,10 @@ import { ADS, speaksHttp2 } from './values.ts'
 
 const secretName = (certificate: string) => `certificate:${certificate}`
 
-/** The certificates that somebody wrote for this gateway. Envoy reads files itself, and again when they change. */
+/**
+ * Returns SDS secrets for the gateway's configured certificates. Envoy reads certificate files itself and reloads them
+ * when they change.
+ */
 export const entranceCertificates = ({ Certificates }: EntranceRuleset): Secret[] =>
   Certificates.map(({ Name, AreFiles, Certificate, PrivateKey }) => ({
     name: secretName(Name),
@@ -23,7 +26,7 @@ export const entranceCertificates = ({ Certificates }: EntranceRuleset): Secret[
       : { certificate_chain: { inline_string: Certificate }, private_key: { inline_string: PrivateKey } },
   }))
 
-/** Ends the TLS of callers with the listener's own certificates, or with the gateway's leaf. */
+/** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if it has none. */
 export function entranceTls({ Service }: EntranceRuleset, { Protocol, TLS }: EntranceListener): TransportSocket {
   const names = TLS.Certificates.length === 0 ? [leafName(Service)] : TLS.Certificates.map(secretName)
   const alpn = !seesRequests(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
@@ -33,7 +36,7 @@ export function entranceTls({ Service }: EntranceRuleset, { Protocol, TLS }: Ent
       common_tls_context: {
         tls_params: tlsParameters(TLS),
         tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS })),
-        // Callers of the mesh may show theirs.
+        // Clients in the mesh may present their own certificate.
         ...(TLS.Certificates.length === 0
           ? { validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS } }
           : {}),

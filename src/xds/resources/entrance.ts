@@ -1,5 +1,6 @@
 /**
- * An ingress or API gateway: callers from outside of the mesh call its services, as this gateway.
+ * xDS resources for an ingress or API gateway, which forwards requests from external clients to mesh services under the
+ * gateway's identity.
  *
  * Source: docs/protocol/xds.md §4.
  */
@@ -19,7 +20,7 @@ import { headerChanges, routesOf } from './routes.ts'
 import { secretsOf } from './tls.ts'
 import { addressOf } from './values.ts'
 
-/** All that an ingress or API gateway is told. */
+/** Returns all resources of an ingress or API gateway. */
 export function entranceResources(ruleset: EntranceRuleset): ProxyResources {
   const upstreams = new Map(ruleset.Upstreams.map((upstream) => [upstream.ID, upstream]))
   return {

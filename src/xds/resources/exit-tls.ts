@@ -1,6 +1,6 @@
 /**
- * TLS with services outside of the mesh, by files on the gateway's machine. Envoy reads them again when they change, and one that is
- * missing keeps from working only what needs it.
+ * TLS origination from a terminating gateway to external services, using files on the gateway's host. Envoy reloads the
+ * files when they change, and a missing file affects only the service that needs it.
  */
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
@@ -12,7 +12,7 @@ import { ADS } from './values.ts'
 const authorityName = ({ Name }: ExitService) => `authority:${Name}`
 const certificateName = ({ Name }: ExitService) => `client:${Name}`
 
-/** The files by which a service is called. */
+/** Returns the SDS secrets for a service's CA file and client certificate. */
 export function exitSecrets(service: ExitService): Secret[] {
   const { CAFile, CertFile, KeyFile } = service
   if (CAFile === '') return []
@@ -28,7 +28,10 @@ export function exitSecrets(service: ExitService): Secret[] {
   ]
 }
 
-/** Calls a service that shows a certificate of the authority, and of the name that is asked for where one is. */
+/**
+ * Originates TLS to a service. Its certificate must be signed by the configured CA, and must match the SNI if one is
+ * set.
+ */
 export function exitTls(service: ExitService): TransportSocket {
   const { CertFile, SNI } = service
   const san_type = isIP(SNI) === 0 ? ('DNS' as const) : ('IP_ADDRESS' as const)

@@ -1,7 +1,8 @@
 /**
- * A terminating gateway: takes calls of the mesh in the name of services outside of it, and calls those.
+ * xDS resources for a terminating gateway, which terminates mTLS on behalf of external services and forwards the
+ * traffic to them.
  *
- * Each service has its own names, its own certificate and its own intentions. Whoever asks for another name is refused.
+ * Each service has its own SNIs, certificate and intentions. Connections with any other SNI are closed.
  *
  * Source: docs/protocol/xds.md §4.
  */
@@ -26,14 +27,14 @@ import { addressOf, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** All that a terminating gateway is told. */
+/** Returns all resources of a terminating gateway. */
 export function exitResources(ruleset: ExitRuleset): ProxyResources {
   const targets = ruleset.Services.flatMap((service) => service.Targets.map((target) => ({ service, target }))).sort(
     (a, b) => (a.target.SNI < b.target.SNI ? -1 : 1),
   )
   const leafs = Object.fromEntries(ruleset.Services.map(({ Name, Leaf }) => [Name, Leaf]))
   const chains = targets.map(({ service, target }) => chainOf(ruleset, service, target))
-  // Several services may ask for tokens of one issuer.
+  // Several services may use the same JWT provider.
   const keys = new Map(ruleset.Services.flatMap(keyClusters).map((cluster) => [cluster.name, cluster]))
   return {
     secrets: [...secretsOf(leafs, ruleset.Roots), ...ruleset.Services.flatMap(exitSecrets)],
@@ -49,7 +50,7 @@ export function exitResources(ruleset: ExitRuleset): ProxyResources {
   }
 }
 
-/** Closes connections that ask for no service behind the gateway. */
+/** Closes connections whose SNI matches no linked service. */
 const REFUSAL: FilterChain = {
   filters: [
     {
@@ -102,7 +103,7 @@ function clusterOf(ruleset: ExitRuleset, service: ExitService, target: ExitTarge
   }
 }
 
-/** One address that somebody wrote, of whose health nothing is known. */
+/** Discovery settings for a configured destination address, which has no health information. */
 function atAddress({ SNI, Endpoints }: ExitTarget, meaning: Parameters<typeof lookedUp>[0]): Partial<Cluster> {
   const lb_endpoints = Endpoints.map((endpoint) => ({ endpoint: { address: addressOf(endpoint) } }))
   const load_assignment: LoadAssignment = { cluster_name: SNI, endpoints: [{ lb_endpoints }] }

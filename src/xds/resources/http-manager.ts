@@ -1,5 +1,5 @@
 /**
- * Envoy's filters for connections: those whose requests are looked at, and those that are passed on as they are.
+ * Envoy's terminal network filters: the HTTP connection manager (L7) and the TCP proxy (L4).
  */
 import { type Message, typed } from '../messages.ts'
 import type { Filter, HttpFilter, RouteConfiguration } from './kinds.ts'
@@ -7,13 +7,13 @@ import { ADS, speaksHttp2 } from './values.ts'
 
 type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
 
-/** How the requests of a listener are handled. */
+/** Options for an HTTP connection manager. */
 export interface HttpHandling {
   readonly statPrefix: string
   readonly protocol: string
-  /** The routes themselves, or the name under which they are asked for. */
+  /** An inline route configuration, or its name for RDS. */
   readonly routes: RouteConfiguration | string
-  /** What stands between the protocol's own filters and the router. */
+  /** HTTP filters to insert between the protocol's own filters and the router. */
   readonly filters?: readonly HttpFilter[]
   readonly more?: Manager
 }
@@ -22,7 +22,7 @@ const ROUTER: HttpFilter = {
   name: 'envoy.filters.http.router',
   typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}),
 }
-/** Counts calls by method, and lets callers without HTTP/2 trailers in. */
+/** Adds per-method gRPC statistics, and a bridge for HTTP/1.1 clients without trailer support. */
 const GRPC_FILTERS: readonly HttpFilter[] = [
   {
     name: 'envoy.filters.http.grpc_stats',
@@ -34,7 +34,7 @@ const GRPC_FILTERS: readonly HttpFilter[] = [
   },
 ]
 
-/** Reads requests, and sends each where the routes say. */
+/** Builds an HTTP connection manager filter. */
 export function httpManager({ statPrefix, protocol, routes, filters = [], more = {} }: HttpHandling): Filter {
   return {
     name: 'envoy.filters.network.http_connection_manager',
@@ -52,13 +52,13 @@ export function httpManager({ statPrefix, protocol, routes, filters = [], more =
   }
 }
 
-/** Where whole connections go. */
+/** The destination of a TCP proxy. */
 export type TcpDestination = Pick<
   Message<'envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'>,
   'cluster' | 'weighted_clusters' | 'max_connect_attempts'
 >
 
-/** Passes connections on as they are. */
+/** Builds a TCP proxy filter. */
 export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filter => ({
   name: 'envoy.filters.network.tcp_proxy',
   typed_config: typed('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy', {
@@ -68,16 +68,16 @@ export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filte
 })
 
 /**
- * Addresses that are tried for one connection: an instance may have moved a moment ago, and a name may have an address where nobody
- * answers. As many as the built-in proxy tries.
+ * Connect attempts per connection, the same number as in the built-in proxy. An instance may have just moved, and a
+ * host name may resolve to an unreachable address.
  */
 const CONNECT_ATTEMPTS = 4
 
-/** Passes connections on to whichever instance of a cluster can be reached. */
+/** Builds a TCP proxy filter that retries failed connects on other endpoints. */
 export const tcpProxyToAny = (statPrefix: string, destination: TcpDestination): Filter =>
   tcpProxy(statPrefix, { max_connect_attempts: CONNECT_ATTEMPTS, ...destination })
 
-/** Routes of which there is one: all requests go to a cluster. */
+/** Builds a route configuration that sends all requests to one cluster. */
 export const oneRoute = (
   name: string,
   host: string,

@@ -1,7 +1,7 @@
 /**
  * The HTTP connection manager of every inbound listener: sidecars, and terminating, ingress and API gateways.
  *
- * Request normalisation, XFCC handling and intentions are applied here and nowhere else, so no listener can miss one of them.
+ * Request normalization, XFCC handling and intentions are applied only here, so that no listener can miss one of them.
  */
 import type { PublicListener } from '#mesh'
 import { type HttpHandling, httpManager } from './http-manager.ts'
@@ -17,9 +17,12 @@ export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 /** One inbound HTTP listener or filter chain. Its `filters` run after intentions. */
 export interface InboundHandling extends Omit<HttpHandling, 'more'> {
   readonly mesh: MeshHttp
-  /** The intentions of the called service; undefined where clients are outside the mesh. */
+  /** The destination service's intentions; undefined if the clients are outside the mesh. */
   readonly access: Access | undefined
-  /** Whether the client's certificate is appended to `x-forwarded-client-cert`, unless `mesh` sanitises it. Otherwise Envoy removes the header. */
+  /**
+   * Whether the client's certificate is appended to `x-forwarded-client-cert`, unless `mesh` sanitizes it. Otherwise
+   * Envoy removes the header.
+   */
   readonly forwardsCaller: boolean
 }
 

@@ -1,5 +1,6 @@
 /**
- * What comes in at a sidecar: calls of the mesh, paths that are reachable without it, and the application that both lead to.
+ * A sidecar's inbound resources: the public mTLS listener, the listeners for exposed paths, and the clusters for the
+ * local application.
  */
 import {
   allExposed,
@@ -22,11 +23,14 @@ import { addressOf, balanced, ORIGINAL_DESTINATION, seconds, speaksHttp2, TLS_IN
 
 export const LOCAL_APP = 'local_app'
 const PUBLIC = 'public_listener'
-/** Reads the caller's identity out of the header that Envoy adds, so that logs and filters can name its parts. */
+/**
+ * Extracts the caller's SPIFFE ID from the XFCC header that Envoy adds, so that logs and filters can use its
+ * components.
+ */
 const CALLER = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]+)/svc/([^/;,]+).*'
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
 
-/** Where the mesh calls the service. */
+/** Builds the public listener, which accepts mTLS connections from the mesh. */
 export function publicListener(ruleset: SidecarRuleset): Listener {
   const { Public, Config } = ruleset
   const atOwnPort: FilterChain = {
@@ -47,7 +51,7 @@ export function publicListener(ruleset: SidecarRuleset): Listener {
   }
 }
 
-/** What happens with calls of the service as a whole. */
+/** The filter chain for connections that select no named port. */
 function wholeChain(ruleset: SidecarRuleset): FilterChain {
   const { Public, Service, TLS, Config, TrustDomain } = ruleset
   const callers = seesRequests(Public.Protocol) ? anyService(TrustDomain) : callerNames(Public, TrustDomain)
@@ -58,8 +62,8 @@ function wholeChain(ruleset: SidecarRuleset): FilterChain {
 }
 
 /**
- * Whether anything could read the parts of the caller's name: extensions, or logs and traces that have metadata in them. To take the
- * name apart costs more than all else that a sidecar does with a request.
+ * Whether anything could use the components of the caller's identity: extensions, or log and tracing formats that use
+ * metadata. Parsing the identity costs more than everything else that a sidecar does per request.
  */
 const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarRuleset): boolean =>
   Extensions.length > 0 ||
@@ -68,8 +72,8 @@ const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarRuleset): boole
   )
 
 /**
- * Callers that name a port get to that port. At the default one all that is said of requests holds for them too; at others, nobody
- * looks at requests, so these are closed where an extension has to.
+ * Filter chains for named ports. The default port gets the same L7 filters as the service. Other ports are proxied at
+ * L4, so they are closed if a required extension has to see the requests.
  */
 function namedPortChains(ruleset: SidecarRuleset): FilterChain[] {
   const { Public, Service, TLS, Config, TrustDomain } = ruleset
@@ -85,7 +89,7 @@ function namedPortChains(ruleset: SidecarRuleset): FilterChain[] {
   return [...named, ...closedPorts(ruleset)]
 }
 
-/** Keeps callers out that name a port which no other chain is for. */
+/** A filter chain that denies callers who select a named port that no other chain serves. */
 export function closedPorts({ Public, Service, TLS, TrustDomain }: SidecarRuleset): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
@@ -99,10 +103,10 @@ export function closedPorts({ Public, Service, TLS, TrustDomain }: SidecarRulese
   ]
 }
 
-/** Where connections go that name a port. */
+/** The cluster name for a named port. */
 export const portCluster = (name: string) => `${LOCAL_APP}_${name}`
 
-/** The protocols that callers may choose from, where requests are looked at. */
+/** The ALPN protocols that an L7 listener offers. */
 export const protocolsOf = ({ Protocol }: PublicListener): readonly string[] =>
   !seesRequests(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
 
@@ -126,7 +130,7 @@ function publicFilters(
         ]
   if (!seesRequests(Protocol)) return [...limit, networkAccess(listener), tcpProxy(PUBLIC, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
-  // A timeout that is configured as 0 is off; one that is not configured is Envoy's default.
+  // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default.
   const isTimed = LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
   const isIdleTimed = LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
   const manager = inboundManager({
@@ -164,7 +168,7 @@ const callerToMetadata = (): HttpFilter => ({
   }),
 })
 
-/** The application itself, and its other ports that exposed paths lead to. */
+/** Returns the clusters for the local application: its main port, its named ports, and the ports of exposed paths. */
 export function applicationClusters(ruleset: SidecarRuleset): Cluster[] {
   const { Public } = ruleset
   const { LocalApp, MaxInboundConnections, Protocol } = Public
@@ -191,7 +195,7 @@ export function applicationClusters(ruleset: SidecarRuleset): Cluster[] {
   return [app, ...named, ...exposed, ...keyClusters(Public)]
 }
 
-/** A cluster that is one known address of this machine. */
+/** A static cluster for one local address. */
 function staticCluster(
   name: string,
   address: ReturnType<typeof addressOf>,
@@ -207,7 +211,7 @@ function staticCluster(
   }
 }
 
-/** Has a cluster spoken to by HTTP/2 where its protocol is made on it. */
+/** Enables HTTP/2 on a cluster whose protocol requires it. */
 export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_protocol_options'> =>
   speaksHttp2(protocol)
     ? {
@@ -222,13 +226,16 @@ export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_p
 
 const exposedCluster = (port: number) => `exposed_cluster_${port}`
 
-/** Whether a path is asked for as the application itself is: at its port, and not by HTTP/2 where that is asked by HTTP/1.1. */
+/**
+ * Whether an exposed path can use the main application cluster: it has the same port, no TLS, and does not need HTTP/2
+ * when the application uses HTTP/1.1.
+ */
 const isAsked = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
   path.LocalPathPort === LocalApp.Port &&
   path.Protocol !== 'https' &&
   (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
 
-/** The application is on the same machine, and its certificate for other names. */
+/** Skips certificate verification: the application is local, and its certificate is issued for other names. */
 const ANY_CERTIFICATE: TransportSocket = {
   name: 'tls',
   typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
@@ -236,7 +243,7 @@ const ANY_CERTIFICATE: TransportSocket = {
   }),
 }
 
-/** Paths of the application that are reachable without the mesh, each at a port of its own. */
+/** Returns one listener per exposed path. These paths are reachable without mTLS. */
 export function exposedListeners(ruleset: SidecarRuleset): Listener[] {
   const { Public } = ruleset
   return allExposed(ruleset).map((path) => {
@@ -251,7 +258,7 @@ export function exposedListeners(ruleset: SidecarRuleset): Listener[] {
   })
 }
 
-/** Connections of others fit no chain, and are closed. */
+/** Restricts the source addresses. Other connections match no filter chain and are closed. */
 function callersOf({ Callers }: ExposedCheck): Pick<FilterChain, 'filter_chain_match'> {
   if (Callers.length === 0) return {}
   const source_prefix_ranges = Callers.map((network) => {

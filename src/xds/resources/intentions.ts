@@ -1,9 +1,9 @@
 /**
- * Intentions → Envoy's role-based access control.
+ * Compiles intentions to Envoy RBAC filters (L4 and L7).
  *
- * Envoy has one action for all of its policies, so they list only what differs from the default: whom to deny where calls are
- * allowed, whom to allow where they are denied. An intention loses those callers that a more specific one is about, and a
- * permission those requests that an earlier one fits.
+ * An RBAC filter has one action for all of its policies, so the policies list only the exceptions to the default: the
+ * callers to deny under default allow, and the callers to allow under default deny. Each intention excludes the callers
+ * that a more specific intention covers, and each permission excludes the requests that an earlier permission matches.
  */
 import { foldCase } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
@@ -17,20 +17,20 @@ import { readsRequests } from './request-reader.ts'
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
 type Rules = Message<'envoy.config.rbac.v3.RBAC'>
 
-/** Who may call, and what is asked for. */
+/** The inputs for a service's RBAC rules. */
 export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' | 'JwtProviders'> &
   Partial<Pick<PublicListener, 'Normalization'>>
 
 /**
- * What happens to callers of whom only some requests are allowed: each request is judged, here or by a later filter; or nobody
- * looks at requests, and what is allowed for some of them is allowed for none.
+ * How callers with L7 permissions are handled: this filter evaluates each request, a later filter does, or the listener
+ * is L4 and such callers are denied.
  */
 type Requests = 'judged here' | 'judged later' | 'not seen'
 
 /**
- * Decides about whole connections.
+ * Builds the network (L4) RBAC filter.
  *
- * @param areJudged - whether each request is looked at after this
+ * @param areJudged - whether an HTTP RBAC filter evaluates each request afterwards
  */
 export const networkAccess = (listener: Access, areJudged = false): Filter => ({
   name: 'envoy.filters.network.rbac',
@@ -40,7 +40,7 @@ export const networkAccess = (listener: Access, areJudged = false): Filter => ({
   }),
 })
 
-/** Decides about each request. */
+/** Builds the HTTP (L7) RBAC filter. */
 export const requestAccess = (listener: Access): HttpFilter => ({
   name: 'envoy.filters.http.rbac',
   typed_config: typed('envoy.extensions.filters.http.rbac.v3.RBAC', {
@@ -74,7 +74,7 @@ function accessRules(access: Access, requests: Requests): Rules {
   }
 }
 
-/** Whether all requests are allowed that have a token. */
+/** Whether the permissions allow every request that has a valid JWT. */
 const isAboutAll = (permissions: readonly IntentionPermission[]): boolean =>
   permissions.length === 1 && permissions.every(({ Action, HTTP, JWT }) => Action === 'allow' && HTTP === null && JWT)
 
@@ -88,7 +88,7 @@ const identity = ({ Principal: regex, Source }: IntentionRule): Principal => ({
   },
 })
 
-/** A service's name in a URI, as a regular expression: names that differ in case only are one service. */
+/** Returns a case-insensitive regex for a service name in a URI, because service names are case-insensitive. */
 function anySpelling(name: string): string {
   const quoted = (text: string) => encodeURIComponent(text).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
   if (/^[!-~]*$/.test(name)) return `(?i:${quoted(name)})`
@@ -99,7 +99,7 @@ function anySpelling(name: string): string {
   return letters.map((spellings) => (spellings.length === 1 ? spellings[0] : `(?:${spellings.join('|')})`)).join('')
 }
 
-/** Which of two rules about the same caller decides. */
+/** Tie-break for rules of equal precedence: the most restrictive action wins. */
 const RANK: Readonly<Record<string, number>> = { deny: 0, '': 1, allow: 2 }
 const isGeneral = ({ SourceDatacenter }: IntentionRule): number => Number(SourceDatacenter === '')
 const isBefore = (a: IntentionRule, b: IntentionRule): boolean =>
@@ -107,17 +107,20 @@ const isBefore = (a: IntentionRule, b: IntentionRule): boolean =>
 
 const isSameSource = (a: IntentionRule, b: IntentionRule): boolean => foldCase(a.Source) === foldCase(b.Source)
 
-/** Whether a rule is about all callers that another one is about. */
+/** Whether a rule covers all callers of another rule. */
 const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
   (rule.Source === '*' || isSameSource(rule, other)) &&
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
-/** Whether there are callers that both rules are about. */
+/** Whether two rules have any caller in common. */
 const meet = (a: IntentionRule, b: IntentionRule): boolean =>
   (a.Source === '*' || b.Source === '*' || isSameSource(a, b)) &&
   (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
 
-/** The callers that a rule decides about: those that no rule before it is about. Undefined where there are none. */
+/**
+ * Returns the principal for the callers that a rule decides: those that no higher-precedence rule covers. Undefined if
+ * there are none.
+ */
 function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Principal | undefined {
   const before = rules.filter((other) => isBefore(other, rule) && meet(other, rule))
   if (before.some((other) => includes(other, rule))) return undefined
@@ -126,8 +129,8 @@ function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Princi
 }
 
 /**
- * The requests whose result is not the default. A permission decides about a request unless an earlier one does; only earlier ones
- * that can decide otherwise have to be excluded.
+ * Returns the RBAC permissions for the requests whose result differs from the default. The first matching permission
+ * wins, so earlier permissions with the opposite result are excluded.
  */
 function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normalization }: Access): Permission[] {
   const isNormalized = !Normalization?.InsecureDisablePathNormalization
@@ -138,7 +141,7 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
     const isAllow = permission.Action === 'allow'
     const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
     if (tokens.length > 0) {
-      // Without the token the permission is a deny, so it covers a request of which only one reading matches.
+      // Without the token the permission acts as a deny, so it covers a request even if only one reading matches.
       const covered = matching(false)
       const granted = [matching(true), ...tokens]
       listed.push(
@@ -158,7 +161,7 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
     : listed.map((each) => allRules([each, { not_rule: INVALID_REQUEST }]))
 }
 
-/** The tokens that a permission needs, each of them. */
+/** Returns the JWT requirements of a permission, all of which must be met. */
 function requirementsOf({ JWT: ofAll }: IntentionRule, { JWT: own }: IntentionPermission): readonly JwtRequirement[] {
   const isSame = JSON.stringify(ofAll) === JSON.stringify(own)
   return [ofAll, isSame ? null : own].filter((each) => each !== null)

@@ -1,6 +1,6 @@
 /**
- * JSON Web Tokens: Envoy verifies those that it finds, and intentions then look at what is in them. A request without a token
- * is refused by intentions alone, since only they know which requests need one.
+ * JWT authentication: Envoy's jwt_authn filter verifies any tokens that it finds, and intentions then check their
+ * claims. Only the intentions reject a request without a token, because only they know which requests need one.
  */
 import { isIP } from 'node:net'
 import type { JwtProvider, JwtRequirement } from '#codec'
@@ -17,18 +17,18 @@ type RemoteKeys = NonNullable<NonNullable<JwtProvider['JSONWebKeySet']>['Remote'
 
 const NS_PER_MS = 1e6
 const FILTER = 'envoy.filters.http.jwt_authn'
-/** How far the clocks of issuer and proxy may differ where nobody says it. */
+/** The default clock skew allowed between issuer and proxy. */
 const CLOCK_SKEW_SECONDS = 30
 const FETCH_TIMEOUT_MS = 5_000
 const CONNECT_TIMEOUT_MS = 5_000
-/** Ways to find addresses that need nothing else to be said. The first is right for every name. */
+/** Discovery types that need no further configuration. The first works for any host name. */
 const DISCOVERY = ['STRICT_DNS', 'LOGICAL_DNS', 'STATIC'] as const
 
 const payloadOf = (provider: string) => `jwt_payload_${provider}`
 const headerOf = (provider: string) => `jwt_header_${provider}`
 const clusterOf = (provider: string) => `jwks_cluster_${provider}`
 
-/** Verifies the tokens of all providers that intentions name; none where there are none. */
+/** Returns the jwt_authn filter for the providers that the intentions reference; empty if there are none. */
 export function tokenFilter({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): HttpFilter[] {
   if (JwtProviders.length === 0) return []
   const each = JwtProviders.map(
@@ -106,7 +106,7 @@ function backOff(
   return { retry_back_off: { base_interval: seconds(base), ...(max > 0 ? { max_interval: seconds(max) } : {}) } }
 }
 
-/** The places that keys are fetched from. */
+/** Returns the clusters for remote JWKS endpoints. */
 export const keyClusters = ({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): Cluster[] =>
   JwtProviders.flatMap(({ Name, JSONWebKeySet }) => {
     const remote = JSONWebKeySet?.Remote
@@ -120,16 +120,16 @@ function keyCluster(name: string, { protocol, hostname, port }: URL, { JWKSClust
   const address = addressOf({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
   return {
     name,
-    // A name has to be looked up, whatever is said.
+    // A host name needs DNS, even if STATIC is configured.
     type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted,
     connect_timeout: seconds(Number(said?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
-    // Keys are taken only from whom a trusted authority knows by this name.
+    // Keys are accepted only from a server whose certificate is valid for this host.
     ...(isSecure ? { transport_socket: publicTls(host, rootsOf(said)) } : {}),
   }
 }
 
-/** The authorities that somebody names for the place of keys. */
+/** Returns the CAs that are configured for a JWKS endpoint. */
 function rootsOf(cluster: RemoteKeys['JWKSCluster']): TrustedRoots | undefined {
   const { TrustedCA: ca, CaCertificateProviderInstance: instance } = cluster?.TLSCertificates ?? {}
   if (instance) {
@@ -147,8 +147,8 @@ function rootsOf(cluster: RemoteKeys['JWKSCluster']): TrustedRoots | undefined {
 }
 
 /**
- * What has to hold of a verified token, by provider: all conditions of one of them. A provider that is not known fits no
- * token, and without any that is known nothing does.
+ * Returns the conditions on a verified token, per provider. All conditions of any one provider must hold. An unknown
+ * provider matches no token, so nothing matches if no provider is known.
  */
 export const tokenConditions = (
   requirement: JwtRequirement,

@@ -1,6 +1,6 @@
 /**
- * Hybrid key exchange: what is recorded today stays secret from those who have a quantum computer one day. It is offered first, and
- * agreed on where the other side knows it too.
+ * Post-quantum hybrid key exchange (X25519MLKEM768), which protects recorded traffic against future quantum computers.
+ * It is offered first, and used if the peer supports it too.
  */
 import type { Message } from '../messages.ts'
 import type { Cluster, Listener, ProxyResources, TransportSocket } from './kinds.ts'
@@ -8,12 +8,15 @@ import { withChains } from './listener-settings.ts'
 import { type EnvoyBuild, isFrom } from './render-context.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
-/** The first version that was seen to take them. One that does not would refuse all that has TLS. */
+/**
+ * The oldest Envoy version known to accept these groups. A version that does not would reject every resource that uses
+ * TLS.
+ */
 const KNOWN_SINCE = [1, 36, 2]
-/** Builds for FIPS have another library, which takes other groups. */
+/** FIPS builds use a different library, which supports different groups. */
 const LIBRARY = 'BoringSSL'
 
-/** The same resources with the groups that Envoy knows, wherever nobody chose others. */
+/** Adds the key exchange groups to every TLS context that does not set its own, if this Envoy supports them. */
 export function withHybridKeys(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
   if (tls !== LIBRARY || !isFrom(version, KNOWN_SINCE)) return resources
   return {
@@ -31,10 +34,10 @@ export function withHybridKeys(resources: ProxyResources, { version, tls }: Envo
 type Context = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 type Parameters = NonNullable<Context['tls_params']>
 
-/** Hybrid keys need TLS 1.3, which Envoy speaks as a client only where it is told to. */
+/** Hybrid key exchange needs TLS 1.3, which Envoy uses as a client only if configured to. */
 const NEWEST: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 
-/** @param more - what counts where nobody chose a version, or suites, which people choose for TLS 1.2 */
+/** @param more - defaults that apply unless the user set a version, or cipher suites, which imply TLS 1.2 */
 function offering(
   { transport_socket: socket }: { readonly transport_socket?: TransportSocket },
   more: Parameters = {},

@@ -1,9 +1,9 @@
 /**
- * The kinds of resources that Envoy is told, in the order in which it needs them: what refers to others comes after them.
+ * The xDS resource types (SDS, CDS, EDS, LDS, RDS), in the order in which Envoy needs them.
  */
 import type { Message, MessageName } from '../messages.ts'
 
-/** Each kind: the message that its resources are, and the field that has their name. */
+/** Each type's protobuf message, and the field that holds a resource's name. */
 export const RESOURCE_KINDS = {
   secrets: { message: 'envoy.extensions.transport_sockets.tls.v3.Secret', key: 'name' },
   clusters: { message: 'envoy.config.cluster.v3.Cluster', key: 'name' },
@@ -12,10 +12,10 @@ export const RESOURCE_KINDS = {
   routes: { message: 'envoy.config.route.v3.RouteConfiguration', key: 'name' },
 } as const satisfies Readonly<Record<string, { readonly message: MessageName; readonly key: string }>>
 
-/** The name of a kind of resources. */
+/** An xDS resource type. */
 export type ResourceKind = keyof typeof RESOURCE_KINDS
 
-/** All that one proxy is told: its resources of each kind, whose names are different. */
+/** All resources of one proxy, by type. Names are unique within a type. */
 export type ProxyResources = {
   readonly [K in ResourceKind]: readonly Message<(typeof RESOURCE_KINDS)[K]['message']>[]
 }

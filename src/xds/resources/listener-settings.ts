@@ -1,12 +1,12 @@
 /**
- * What holds for every listener of a proxy, whatever it is for: logs, tracing, how large headers may be.
+ * Settings that apply to every listener of a proxy: access logs, tracing and the maximum header size.
  */
 import type { AccessLogs } from '#codec'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { filterLogs, listenerLogs } from './access-logs.ts'
 import type { Filter, FilterChain, Listener } from './kinds.ts'
 
-/** What reads requests, and what it does with them. */
+/** Envoy's HTTP connection manager. */
 export type Manager = Message<'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'>
 
 const HTTP_MANAGER = typeUrlOf('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager')
@@ -15,20 +15,20 @@ const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpPr
 /** Settings of all listeners. */
 export interface ListenerSettings {
   readonly accessLogs: AccessLogs
-  /** In the place of what is said of tracing otherwise. */
+  /** Replaces the default tracing configuration. */
   readonly tracing?: Manager['tracing'] | undefined
-  /** 0 leaves that to Envoy. */
+  /** 0 uses Envoy's default. */
   readonly maxHeadersKb: number
 }
 
-/** The same listener with its filter chains changed, the one for all that fits none of them included. */
+/** Returns a copy of the listener with `change` applied to each filter chain, including the default chain. */
 export const withChains = (listener: Listener, change: (chain: FilterChain) => FilterChain): Listener => ({
   ...listener,
   ...(listener.filter_chains ? { filter_chains: listener.filter_chains.map(change) } : {}),
   ...(listener.default_filter_chain ? { default_filter_chain: change(listener.default_filter_chain) } : {}),
 })
 
-/** What reads requests, if that is what a filter does. */
+/** Returns a filter's configuration if it is an HTTP connection manager. */
 export const managerOf = ({ typed_config: config }: Filter): (AnyMessage & Manager) | undefined =>
   config?.['@type'] === HTTP_MANAGER ? config : undefined
 

@@ -1,5 +1,5 @@
 /**
- * Conditions about requests: those of routes and those of intentions, as Envoy has them.
+ * Converts the request match conditions of routes and intentions to Envoy matchers.
  */
 import type { TextCondition } from '#mesh'
 import type { Message } from '../messages.ts'
@@ -7,7 +7,7 @@ import type { Message } from '../messages.ts'
 type HeaderMatcher = Message<'envoy.config.route.v3.HeaderMatcher'>
 type StringMatcher = Message<'envoy.type.matcher.v3.StringMatcher'>
 
-/** What config entries say about a header; those about intentions say more than those about routes. */
+/** A header condition from a config entry. Intentions support more fields than routes. */
 export interface HeaderCondition {
   readonly Name: string
   readonly Present: boolean
@@ -31,7 +31,7 @@ export function stringMatch(condition: TextCondition): StringMatcher | undefined
   return Contains ? { contains: Contains, ...folded } : undefined
 }
 
-/** The condition about a header. */
+/** Builds the matcher for a header condition. */
 export function headerMatch(condition: HeaderCondition): HeaderMatcher {
   const { Name, Present, Invert } = condition
   const found = stringMatch(condition)
@@ -43,10 +43,10 @@ export function headerMatch(condition: HeaderCondition): HeaderMatcher {
   }
 }
 
-/** Entries of earlier releases can have any text as a method. */
+/** Escapes a method, because entries from earlier releases can contain any string. */
 const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
-/** The condition that a request has one of some methods. */
+/** Builds a matcher for any of the given methods. */
 export const methodMatch = (methods: readonly string[]): HeaderMatcher => ({
   name: ':method',
   string_match: { safe_regex: { regex: methods.map(literal).join('|') } },

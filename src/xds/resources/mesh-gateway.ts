@@ -1,7 +1,7 @@
 /**
- * A mesh gateway passes connections on by the name that they ask for, without ending their TLS.
+ * xDS resources for a mesh gateway, which routes connections by SNI without terminating TLS.
  *
- * Envoy knows the names that are asked for in lower case only, so all names here are.
+ * Envoy lower-cases the requested SNI, so all names here are lower case.
  *
  * Source: docs/protocol/federation.md §6.
  */
@@ -22,21 +22,22 @@ import { addressOf, HEALTHY_ONLY, seconds, TLS_INSPECTOR } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** Of several gateways that are tried for one connection, the last one is reached before the caller's sidecar gives up. */
+/** Short enough that the last of several remote gateways is tried before the caller's sidecar times out. */
 const AWAY_CONNECT_TIMEOUT_MS = 1_000
 
-/** How gateways of other datacenters are found again that have moved, or are gone without a word. */
+/** Cluster settings that recover quickly when a remote gateway moves or disappears. */
 export const MOVING: Partial<Cluster> = {
-  // One that cannot be reached is left out, first for a second, as it may not have begun to listen yet; but not most of them.
+  // An unreachable gateway is ejected, at first for only a second because it may not be listening yet. Panic mode
+  // applies if most are ejected.
   outlier_detection: {
     ...{ consecutive_5xx: 2, interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
     max_ejection_percent: 100,
   },
-  // Connections stay open between requests, and the next one would wait for an answer in vain.
+  // Connections stay open between requests, and without keepalive the next request on a dead connection would hang.
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 5, keepalive_interval: 1, keepalive_probes: 3 } },
 }
 
-/** All that a mesh gateway is told. */
+/** Returns all resources of a mesh gateway. */
 export function meshGatewayResources(ruleset: MeshGatewayRuleset): ProxyResources {
   const away = [...elsewhere(ruleset), ...serversElsewhere(ruleset)]
   const servers = serversHere(ruleset)
@@ -62,21 +63,21 @@ export function meshGatewayResources(ruleset: MeshGatewayRuleset): ProxyResource
   }
 }
 
-/** A cluster, and the names that lead there. */
+/** A cluster and its endpoints. */
 interface Destination {
   readonly name: string
   readonly endpoints: readonly RulesetEndpoint[]
 }
 
 interface NamedDestination extends Destination {
-  /** Undefined where only the cluster's own name leads there. */
+  /** The SNI pattern for the filter chain; undefined if the cluster is selected only by its own name. */
   readonly asked?: string
   readonly statistics: string
 }
 
 const STATISTICS = 'mesh_gateway_local.default'
 
-/** All services of another datacenter, which its own gateways know. */
+/** One destination per remote datacenter, which sends all of its services to its gateways. */
 function elsewhere({ TrustDomain, OtherDatacenters }: MeshGatewayRuleset): NamedDestination[] {
   if (TrustDomain === '') return []
   return OtherDatacenters.filter(({ Gateways }) => Gateways.length > 0).map(({ Name, Gateways }) => {
@@ -94,7 +95,10 @@ function serversElsewhere({ Domain, ExposesServers, OtherDatacenters }: MeshGate
   })
 }
 
-/** The servers of this datacenter: each by its own name, and any of them for whoever knows none of them yet. */
+/**
+ * The local servers: one destination per server, and one for any server, for clients that do not know a server's name
+ * yet.
+ */
 function serversHere({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayRuleset): NamedDestination[] {
   if (!ExposesServers || Servers.length === 0) return []
   const statistics = `mesh_gateway_local_server.default.${Datacenter}`
@@ -123,7 +127,7 @@ const movingCluster = (ruleset: MeshGatewayRuleset, { name, endpoints }: Destina
   ...MOVING,
 })
 
-/** Passes a connection on to the cluster whose name it asks for. */
+/** Filters that forward a connection to the cluster named by its SNI. */
 const bySni = (statistics: string): Filter[] => [
   {
     name: 'envoy.filters.network.sni_cluster',
@@ -132,7 +136,7 @@ const bySni = (statistics: string): Filter[] => [
   tcpProxyToAny(statistics, { cluster: '' }),
 ]
 
-/** A listener that looks at the name which a connection asks for. */
+/** Builds a listener that inspects the SNI. */
 export const passingListener = (bind: GatewayBind, chains: readonly FilterChain[]): Listener => ({
   name: `${bind.Name}:${bind.Address}:${bind.Port}`,
   address: addressOf(bind),

@@ -1,5 +1,5 @@
 /**
- * Where the application calls its upstreams: one listener for each, on this machine alone.
+ * A sidecar's outbound resources: one local listener and route configuration per upstream.
  */
 import { PREPARED_QUERY, type RulesetUpstream, type SidecarRuleset, seesRequests } from '#mesh'
 import { httpManager, type TcpDestination, tcpProxyToAny } from './http-manager.ts'
@@ -7,7 +7,7 @@ import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { chainRoutes } from './routes.ts'
 import { addressOf, balanced } from './values.ts'
 
-/** All upstreams: those with listeners of their own, and those that are called by their virtual addresses. */
+/** Returns all upstreams: explicit ones with their own listeners, and implicit ones that are reached by virtual IP. */
 export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarRuleset): readonly RulesetUpstream[] => [
   ...Upstreams,
   ...(Collector ? [Collector] : []),
@@ -33,7 +33,10 @@ export function upstreamRoutes(ruleset: SidecarRuleset, upstream: RulesetUpstrea
   return [chainRoutes(upstream, routesName(ruleset, upstream), host)]
 }
 
-/** The names that the route configuration of an upstream may have: its ID, or one of its own where another upstream has that ID. */
+/**
+ * The two possible names of an upstream's route configuration: its ID, or a unique name if another upstream has the
+ * same ID.
+ */
 export const routesNames = ({ ID, Listener }: RulesetUpstream): readonly [shared: string, own: string] => [
   ID,
   Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
@@ -54,11 +57,15 @@ const hostOf = ({ ID, Name, Datacenter, Chain }: RulesetUpstream) =>
     ? ID
     : `${Name}.${Chain.Namespace || 'default'}.${Chain.Partition || 'default'}.${Datacenter}`
 
-/** Begins the names under which Envoy counts what is called there. */
+/** The prefix of an upstream's Envoy statistics. */
 export const upstreamStatPrefix = (upstream: RulesetUpstream): string =>
   `upstream.${hostOf(upstream).replace(':', '_')}`
 
-/** The network filter for connections to an upstream. @param routes - the name of its route configuration */
+/**
+ * Returns the network filter for connections to an upstream.
+ *
+ * @param routes - the name of its route configuration
+ */
 export function upstreamFilter(upstream: RulesetUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)

@@ -28,19 +28,22 @@ const UNREACHABLE: OutlierDetection = {
   max_ejection_time: '30s',
 }
 
-/** No health check reports a silent datacenter, and each new attempt to reach it costs requests a connect timeout. */
+/**
+ * No health check reports an unreachable datacenter, and each new attempt to reach it costs a request a connect
+ * timeout.
+ */
 const UNREACHABLE_DATACENTER: OutlierDetection = { ...UNREACHABLE, base_ejection_time: '10s', max_ejection_time: '60s' }
 
-/** For a cluster of service instances: ejects a failing one, also one of two. */
+/** For a cluster of service instances: ejects a failing instance, even if there are only two. */
 export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, {})
 
 /**
- * For a cluster of gateways: ejects those that cannot be reached. A gateway whose service has no instance looks the same, so one stays;
- * otherwise requests would go on failing when the service is back.
+ * For a cluster of gateways: ejects unreachable gateways. A gateway whose service has no instances also looks
+ * unreachable, so one is always kept; otherwise requests would keep failing after the service recovers.
  */
 export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, UNREACHABLE)
 
-/** Whether a target is in another datacenter than the proxy. */
+/** Whether a target is in a different datacenter than the proxy. */
 export const isRemote = (datacenter: string, { SNI }: RulesetTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
 
@@ -59,7 +62,7 @@ export function targetOutliers(
     if (index >= lastUsable) {
       return remote && !isConfigured ? gatewayOutliers(Endpoints) : sparingOne(Endpoints, configured)
     }
-    // A passive health check beside a failover asks to fail over on 5xx responses too.
+    // A passive health check combined with failover means that 5xx responses should trigger failover too.
     if (isConfigured) return { ...(remote ? { max_ejection_percent: ALL } : {}), ...ONE_AT_LEAST, ...configured }
     if (remote) return UNREACHABLE_DATACENTER
     // Envoy has one limit for both kinds of failure, and 5xx responses alone must not start a failover.
@@ -67,11 +70,14 @@ export function targetOutliers(
   })
 }
 
-/** Equal for two versions of a cluster whose outlier detection is equal under every configuration. */
+/**
+ * The inputs of outlier detection. If they are equal for two versions of a cluster, so is its outlier detection under
+ * any configuration.
+ */
 export const outlierInputs = ({ Targets }: RulesetCluster): readonly (readonly number[])[] =>
   Targets.map(({ Endpoints }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints)])
 
-/** Without it Envoy ejects nothing from a cluster of fewer than ten endpoints. */
+/** Without this setting, Envoy ejects nothing from a cluster of fewer than ten endpoints. */
 const ONE_AT_LEAST: OutlierDetection = { always_eject_one_host: true }
 
 function sparingOne(endpoints: Endpoints, detection: OutlierDetection): OutlierDetection {
@@ -83,7 +89,7 @@ function sparingOne(endpoints: Endpoints, detection: OutlierDetection): OutlierD
   }
 }
 
-/** The highest percentage of all endpoints that is less than the healthy ones. */
+/** The highest ejection percentage that still leaves one healthy endpoint. */
 const safePercent = (endpoints: Endpoints): number =>
   Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(hostCounts(endpoints).all, 1)) - 1
 

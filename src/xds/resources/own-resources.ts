@@ -1,8 +1,9 @@
 /**
- * Resources that people wrote themselves, in the place of those that would be told otherwise.
+ * Escape-hatch overrides: user-supplied listeners and clusters (`envoy_*_json`) that replace the generated ones.
  *
- * Who calls is decided by intentions all the same: an own listener for the mesh gets its TLS, and what intentions say comes before
- * all that is in it. One that cannot be read is left out, and nothing takes its place, since it may have closed more than intentions do.
+ * Intentions still apply: a custom public listener gets the mesh's mTLS, and RBAC filters are inserted before its own
+ * filters. An override that cannot be parsed is dropped without falling back to the generated resource, because it may
+ * have been more restrictive than the intentions.
  */
 import { messageOf } from '#base'
 import { type PublicListener, type SidecarRuleset, seesRequests } from '#mesh'
@@ -21,9 +22,9 @@ const LISTENER = 'envoy.config.listener.v3.Listener'
 const CLUSTER = 'envoy.config.cluster.v3.Cluster'
 
 /**
- * Puts the resources that a sidecar's configuration has in the place of others.
+ * Replaces generated resources with the overrides in a sidecar's configuration.
  *
- * @returns with the name that the listener for the mesh has then
+ * @returns the resources, and the resulting name of the public listener
  */
 export function withOwnResources(
   ruleset: SidecarRuleset,
@@ -34,7 +35,7 @@ export function withOwnResources(
   const clusters = new Map(resources.clusters.map((each) => [each.name ?? '', each]))
   const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
 
-  /** @param change - what an own resource becomes before it takes the place of the named one */
+  /** @param change - adjusts the override before it replaces the named resource */
   const replace = <N extends MessageName, T extends object>(
     [kind, type, all]: readonly ['listeners' | 'clusters', N, Map<string, T>],
     name: string,
@@ -67,7 +68,7 @@ export function withOwnResources(
     if (typeof text !== 'string' || text === '') continue
     const [name = '', ...others] = new Set(Object.values(ClusterOfNode))
     if (others.length > 0 || Clusters.some(({ Name, Targets }) => Name === name && Targets.length > 1)) {
-      const reason = `envoy_cluster_json has no effect: upstream "${ID}" leads to several clusters`
+      const reason = `envoy_cluster_json has no effect: upstream "${ID}" routes to several clusters`
       context.onProblem({ kind: 'clusters', names: [name], reason })
       continue
     }
@@ -88,19 +89,23 @@ export function withOwnResources(
   }
 }
 
-/** An upstream is called by the mesh's TLS where its own cluster says nothing else. */
+/** A custom upstream cluster uses the mesh's mTLS unless it sets its own transport socket. */
 const inMesh = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
   ...(replaced?.transport_socket ? { transport_socket: replaced.transport_socket } : {}),
   ...own,
 })
 
-/** @throws Error for a listener at which intentions would not count */
+/**
+ * Adds mTLS and intentions to a custom public listener.
+ *
+ * @throws Error if intentions cannot be enforced on the listener
+ */
 function guarded(own: Listener, ruleset: SidecarRuleset): Listener {
   const { Public, Service, TLS, TrustDomain } = ruleset
   const reserved = RESERVED_FILTERS.find((name) => hasKey(own, name))
-  if (reserved) throw new Error(`"${reserved}" is the name of what intentions are made into`)
+  if (reserved) throw new Error(`"${reserved}" is reserved for the filters that enforce intentions`)
   if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
-    throw new Error('the mesh calls by TCP, and intentions say nothing of UDP')
+    throw new Error('UDP listeners are not supported: the mesh and its intentions apply only to TCP')
   }
   const judged = withChains(own, (chain) => {
     const filters = chain.filters ?? []
@@ -118,7 +123,7 @@ function guarded(own: Listener, ruleset: SidecarRuleset): Listener {
       ],
     }
   })
-  // It leads where it says, whichever port callers name: those that name one are kept out.
+  // A custom listener ignores named ports, so callers that select one are denied.
   const closed = closedPorts(ruleset)
   if (closed.length === 0 || own.filter_chain_matcher) return judged
   return {
@@ -128,10 +133,12 @@ function guarded(own: Listener, ruleset: SidecarRuleset): Listener {
   }
 }
 
-/** Has each request looked at before anything else happens with it, also where upgraded connections have filters of their own. */
+/**
+ * Inserts the intention filters before all other HTTP filters, including the separate filters of upgraded connections.
+ */
 function judging(manager: Manager, listener: PublicListener): Manager {
   if (manager.rds || manager.scoped_routes) {
-    throw new Error('routes have to stand in the listener: those from elsewhere could turn intentions off')
+    throw new Error('routes must be inline in the listener: routes from RDS could disable intentions')
   }
   return inboundOverrides(manager, listener)
 }

@@ -1,21 +1,24 @@
 /**
- * How many requests an instance takes, whoever they are from. More are answered with status 429.
+ * Local rate limits for the requests to one instance, across all callers. Excess requests get status 429.
  */
 import type { RateLimit } from '#mesh'
 import { type AnyMessage, typed } from '../messages.ts'
 import type { HttpFilter, Route, RouteConfiguration } from './kinds.ts'
 import { seconds } from './values.ts'
 
-/** The name by which routes speak to the filter. An extension that people add has another, and its own limit. */
+/** The filter name that routes refer to. The rate limit extension uses a different name and has its own limit. */
 const FILTER = 'instance_rate_limits'
 const STATISTICS = 'local_ratelimit'
 
-/** A bucket of requests that fills again. */
+/** A token bucket. */
 export interface Bucket {
   readonly max: number
   readonly perFill: number
   readonly fillMs: number
-  /** Of the requests, in percent: whose rate is looked at, and who of them is refused. */
+  /**
+   * The percentage of requests that are counted (`enabled`), and of those, the percentage that can be rejected
+   * (`enforced`).
+   */
   readonly enabled?: number
   readonly enforced?: number
 }
@@ -28,12 +31,12 @@ export function rateLimit({ max, perFill, fillMs, enabled = 100, enforced = 100 
     token_bucket: { max_tokens: max, tokens_per_fill: perFill, fill_interval: seconds(fillMs) },
     filter_enabled: share(enabled, 'local_ratelimit_enabled'),
     filter_enforced: share(enforced, 'local_ratelimit_enforced'),
-    // Callers by gRPC are told so in its own way.
+    // gRPC callers get RESOURCE_EXHAUSTED.
     rate_limited_as_resource_exhausted: true,
   })
 }
 
-/** Counts requests where routes say how many there may be. */
+/** Returns the filter that enforces the per-route limits; empty if there are none. */
 export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
   limits.length === 0
     ? []
@@ -46,7 +49,7 @@ export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
         },
       ]
 
-/** The same routes with limits; each path that has one of its own becomes a route. */
+/** Adds the limits to a route configuration. Each path with its own limit becomes a separate route. */
 export const limited = (routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration => ({
   ...routes,
   virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({
@@ -64,7 +67,7 @@ function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Rou
   return limits.some((limit) => !matchOf(limit)) ? routes : [...routes, route]
 }
 
-/** Undefined for the limit of all requests. */
+/** Returns undefined for the instance-wide limit. */
 function matchOf({ PathExact, PathPrefix, PathRegex }: RateLimit): Route['match'] | undefined {
   if (PathExact !== '') return { path: PathExact }
   if (PathPrefix !== '') return { prefix: PathPrefix }

@@ -1,6 +1,6 @@
 /**
- * For tests: reduces RBAC rules to what they mean for a request with one reading, for which request-reader.ts writes no metadata.
- * That is all that Consul's rules say, so the result can be compared with recordings.
+ * Test fixture: reduces RBAC rules to their meaning for an unambiguous request, for which request-reader.ts writes no
+ * metadata. Consul's rules cover only that case, so the result can be compared with recordings.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Permission } from './request-conditions.ts'
@@ -12,7 +12,7 @@ export const withoutReadings = (resource: unknown): unknown =>
     return key === 'permissions' ? value.map(reduced).filter((each: Reduced) => each !== false) : value
   })
 
-/** A boolean where the result does not depend on the request. */
+/** A boolean if the result does not depend on the request. */
 type Reduced = Permission | boolean
 
 function reduced(permission: Permission): Reduced {

@@ -1,12 +1,12 @@
 /**
- * What the resources of one Envoy are made with, besides its ruleset.
+ * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
 import type { Refusal } from '../delta/exchange.ts'
 import type { MessageWriter } from '../messages.ts'
 
-/** The build of an Envoy, as far as it says it. */
+/** The build information that an Envoy reports. */
 export interface EnvoyBuild {
-  /** Such as `1.40.0`; empty where it is not known. */
+  /** Such as `1.40.0`; empty if unknown. */
   readonly version: string
   /** Its TLS library, such as `BoringSSL`. */
   readonly tls: string
@@ -15,11 +15,11 @@ export interface EnvoyBuild {
 export interface RenderContext {
   readonly envoy: EnvoyBuild
   readonly messages: Pick<MessageWriter, 'read' | 'patched'>
-  /** Told of each piece of people's configuration that has no effect, with the resources that are not as they wanted. */
+  /** Called for each user-supplied setting that cannot be applied, with the affected resources. */
   readonly onProblem: (problem: Refusal) => void
 }
 
-/** Whether a version is this one or a newer one. An unknown one is not. */
+/** Whether a version is at least `first`. An unknown version is not. */
 export function isFrom(version: string, first: readonly number[]): boolean {
   if (version === '') return false
   const numbers = version.split('.').map(Number)

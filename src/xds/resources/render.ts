@@ -1,5 +1,5 @@
 /**
- * A ruleset → the resources that Envoy is told. Pure: equal rulesets give equal resources.
+ * Renders a proxy config as xDS resources. Pure: equal configs produce equal resources.
  */
 import type { ProxyRuleset, SidecarRuleset } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
@@ -14,7 +14,7 @@ import { allUpstreams, upstreamListener, upstreamRoutes } from './outbound.ts'
 import { secretsOf } from './tls.ts'
 import { transparentClusters, transparentListeners } from './transparent.ts'
 
-/** All that a proxy is told. */
+/** Returns all resources of a proxy. */
 export function resourcesOf(ruleset: ProxyRuleset): ProxyResources {
   if (ruleset.Kind === 'connect-proxy') return sidecarResources(ruleset)
   if (ruleset.Kind === 'mesh-gateway') return meshGatewayResources(ruleset)
@@ -22,7 +22,7 @@ export function resourcesOf(ruleset: ProxyRuleset): ProxyResources {
 }
 
 function sidecarResources(ruleset: SidecarRuleset): ProxyResources {
-  // Those with listeners of their own come first: what people said of an upstream stands in them.
+  // Explicit upstreams come first, because they carry the user's upstream settings.
   const Upstreams = allUpstreams(ruleset)
   const called = { ...ruleset, Upstreams }
   return {
@@ -43,7 +43,7 @@ function sidecarResources(ruleset: SidecarRuleset): ProxyResources {
   }
 }
 
-/** An upstream that has a listener, and is called by a virtual address too, has the same routes for both. */
+/** An upstream that has both a listener and a virtual IP uses the same route configuration for both. */
 const distinct = (routes: readonly RouteConfiguration[]): readonly RouteConfiguration[] => [
   ...new Map(routes.map((each) => [each.name, each])).values(),
 ]

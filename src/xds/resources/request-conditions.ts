@@ -1,7 +1,9 @@
 /**
- * The HTTP conditions of an intention's permission as RBAC permissions, with the semantics of mesh/calls/authorize.ts.
+ * Compiles the HTTP conditions of an intention's permission to RBAC permissions, with the semantics of
+ * mesh/calls/authorize.ts.
  *
- * Each condition uses Envoy's own matcher for a request with one reading, and the metadata of request-reader.ts for any other.
+ * Each condition uses Envoy's own matcher for an unambiguous request, and the metadata from request-reader.ts for a
+ * request with several readings (interpretations).
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpPermission } from '#codec'
@@ -27,10 +29,11 @@ const has = (...keys: readonly string[]): Permission => reading(keys, { present_
 export const INVALID_REQUEST = has(READINGS.invalid)
 
 /**
- * The requests that a permission matches.
+ * Returns the RBAC permission for the requests that an HTTP permission matches.
  *
- * @param grants - whether a match lets the request in. Then every reading has to match; otherwise one is enough.
- * @param isNormalized - whether Envoy normalises paths. If not, the application gets the path as sent, which is one more reading.
+ * @param grants - whether a match allows the request. If so, every reading must match; otherwise one is enough.
+ * @param isNormalized - whether Envoy normalizes paths. If not, the application gets the raw path, which is one more
+ *   reading.
  */
 export function requestsOf(http: HttpPermission | null, grants: boolean, isNormalized: boolean): Permission {
   if (http === null) return { any: true }

@@ -1,9 +1,10 @@
 /**
- * A Lua filter that runs before RBAC and writes the other readings of an ambiguous request into dynamic metadata.
+ * A Lua filter that runs before RBAC and writes the alternative interpretations ("readings") of an ambiguous path or
+ * header to dynamic metadata.
  *
- * Envoy's matchers see one spelling of a path, and treat repeated headers differently from version to version. Its own normalisation
- * settings would change what the application receives. This filter changes nothing in the request, and writes no metadata for a request
- * that has only one reading. It mirrors mesh/calls/request-path.ts and request-headers.ts.
+ * Envoy's matchers see only one spelling of a path, and their handling of repeated headers varies by version. Envoy's
+ * own normalization settings would change what the application receives. This filter does not modify the request, and
+ * writes no metadata for an unambiguous request. It mirrors mesh/calls/request-path.ts and request-headers.ts.
  */
 import { type IntentionRule, MAX_DECODINGS, MAX_HEADER_VALUES } from '#mesh'
 import { typed } from '../messages.ts'
@@ -16,9 +17,9 @@ export const REQUEST_READER = 'hanse.request_readings'
 export const READINGS = {
   /** Set if the path is malformed, or the script has failed. */
   invalid: 'invalid',
-  /** Set if the path has a reading other than itself. */
+  /** The RFC 3986 normalized path. Set only if the path is ambiguous. */
   exact: 'exact',
-  /** Set if it differs from the exact reading. */
+  /** The path as a lenient server decodes it. Set only if it differs from the exact reading. */
   generous: 'generous',
   /** Set if a header is repeated, a list or not ASCII. It has the fields below. */
   header: (name: string) => `header:${name.toLowerCase()}`,
@@ -32,8 +33,8 @@ export const READINGS = {
 export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permissions.some(({ HTTP }) => HTTP !== null)
 
 /**
- * The filter for a service's intentions. Where none needs it, it is there but disabled: routes can then enable it on connections that
- * are open when the first one does (kept-connections.ts).
+ * Returns the filter for a service's intentions. If no intention needs it, it is present but disabled, so that routes
+ * can later enable it on connections that are already open (kept-connections.ts).
  */
 export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'
@@ -50,7 +51,7 @@ export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   return { name: REQUEST_READER, typed_config: typed(type, { default_source_code: { inline_string } }) }
 }
 
-/** A Lua string literal in which no byte of a user's text has a meaning. */
+/** Quotes user input as a Lua string literal, escaping every byte that could have a meaning. */
 function quoted(text: string): string {
   const bytes = Buffer.from(text).toString('latin1')
   return `"${bytes.replace(/[^\w:.-]/g, (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, '0')}`)}"`

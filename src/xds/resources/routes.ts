@@ -1,5 +1,6 @@
 /**
- * The discovery chain of an upstream → the routes by which Envoy sends each request.
+ * Converts an upstream's discovery chain to Envoy routes (RDS): matches, traffic splits, retries, timeouts and header
+ * changes.
  */
 import type {
   DiscoveryGraphNode,
@@ -20,7 +21,7 @@ type Action = Message<'envoy.config.route.v3.RouteAction'>
 type Match = Message<'envoy.config.route.v3.RouteMatch'>
 
 const NS_PER_MS = 1e6
-/** Weights have two decimals in config entries, and none in Envoy. */
+/** Weights have two decimals in config entries, and are integers in Envoy. */
 const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
 
@@ -29,12 +30,12 @@ export function chainRoutes(upstream: RulesetUpstream, name: string, host: strin
   return {
     name,
     virtual_hosts: [{ name: host, domains: ['*'], routes: routesOf(upstream) }],
-    // A route never leads to a cluster that Envoy does not know: it keeps the routes that it has.
+    // Makes Envoy keep its current routes rather than accept a route to an unknown cluster.
     validate_clusters: true,
   }
 }
 
-/** The routes of a chain, in the order in which they are tried. */
+/** Returns a chain's routes in match order. */
 export function routesOf(upstream: RulesetUpstream): Route[] {
   const nodes = upstream.Chain.Nodes ?? {}
   const start = nodes[upstream.Chain.StartNode]
@@ -74,7 +75,7 @@ interface SplitGroup {
   weight: number
 }
 
-/** Groups the splits of a splitter. Groups without weight are left out: Envoy rejects them. */
+/** Groups a splitter's splits. Groups with zero weight are omitted, because Envoy rejects them. */
 function splitGroups(
   { Chain, ClusterOfNode }: RulesetUpstream,
   splits: readonly (DiscoverySplit | null)[],
@@ -83,7 +84,7 @@ function splitGroups(
   const groups = new Map<string, SplitGroup>()
   for (const split of splits) {
     if (!split) continue
-    // An API gateway puts a router with one route behind a split whose service has filters of its own.
+    // For a backend service with its own filters, an API gateway puts a single-route router after the split.
     const own = Chain.Nodes?.[split.NextNode]?.Routes?.[0]
     const resolver = own?.NextNode ?? split.NextNode
     const [node, name] = [Chain.Nodes?.[resolver], ClusterOfNode[resolver]]
@@ -152,7 +153,7 @@ function actionOf(destination: RouteDestination | undefined, { Resolver, LoadBal
 
 type RetryPolicy = NonNullable<Action['retry_policy']>
 
-/** A request that failed at one instance goes to another one, where there is one. */
+/** Retries a failed request on a different instance, if there is one. */
 const ELSEWHERE: RetryPolicy = {
   retry_host_predicate: [
     {
@@ -163,8 +164,8 @@ const ELSEWHERE: RetryPolicy = {
   host_selection_retry_max_attempts: 5,
 }
 /**
- * What holds where nobody says anything of retries: a request that has reached nobody is sent again. An instance may have ended a moment
- * ago, and a gateway may be gone.
+ * The default retry policy: retry a request that failed to connect. An instance may have just stopped, or a gateway may
+ * be gone.
  */
 export const RETRIED: Action = { retry_policy: { retry_on: 'connect-failure', num_retries: 3, ...ELSEWHERE } }
 
@@ -189,13 +190,13 @@ function retryPolicy(destination: RouteDestination | undefined): Action {
   }
 }
 
-/** The headers that a route or a split changes, on the way there and on the way back. */
+/** The request and response header modifiers of a route or split. */
 export interface HeaderChanges {
   readonly RequestHeaders: HeaderModifiers | null
   readonly ResponseHeaders: HeaderModifiers | null
 }
 
-/** The same changes as a route or a weighted cluster of Envoy has them. */
+/** Converts header modifiers to the fields of an Envoy route or weighted cluster. */
 export function headerChanges(
   changes: HeaderChanges | undefined,
 ): Pick<
@@ -223,7 +224,7 @@ function added(headers: HeaderModifiers | null | undefined): Message<'envoy.conf
   ]
 }
 
-/** What of a request decides where it goes, for policies that send equal requests to the same instance. */
+/** Returns the hash policies for consistent-hash load balancing (session affinity). */
 export function hashPolicies(balancer: LoadBalancer | null): Action {
   const policies = (balancer?.HashPolicies ?? []).map(({ Field, FieldValue, CookieConfig, SourceIP, Terminal }) => {
     const terminal = Terminal ? { terminal: true } : {}

@@ -1,6 +1,6 @@
 /**
- * Mutual TLS of the mesh. Certificates are resources of their own, so that a new one changes no listener and no cluster, and no
- * connection is closed for it.
+ * mTLS settings for the mesh. Certificates are separate SDS resources, so that rotating one changes no listener or
+ * cluster and closes no connection.
  */
 import { isIP } from 'node:net'
 import type { RulesetLeaf, TlsDemands } from '#mesh'
@@ -9,14 +9,15 @@ import { type Message, typed } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
 import { ADS } from './values.ts'
 
-/** The roots that callers and called services are checked by. */
+/** The name of the secret with the CA roots that verify callers and upstreams. */
 export const ROOTS = 'roots'
-/** The certificate of a service. */
+/** The name of the secret with a service's leaf certificate. */
 export const leafName = (service: string) => `leaf:${service}`
 
 /**
- * The certificates that a proxy has: the leaf of each service that it speaks for, and the roots. Those that are not known yet, as while a
- * datacenter gets its authority, are left out: Envoy waits for them, and would refuse empty ones.
+ * Returns a proxy's SDS secrets: the leaf of each service that it represents, and the roots. Secrets that are not
+ * available yet, as while the CA initializes, are omitted: Envoy waits for a missing secret, but would reject an empty
+ * one.
  */
 export function secretsOf(leafs: Readonly<Record<string, RulesetLeaf>>, roots: readonly string[]): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
@@ -30,7 +31,7 @@ export function secretsOf(leafs: Readonly<Record<string, RulesetLeaf>>, roots: r
     : [...own, { name: ROOTS, validation_context: { trusted_ca: { inline_string: authorities } } }]
 }
 
-/** What both ends of a connection do. */
+/** The TLS settings common to client and server. */
 type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 const ownLeaf = (service: string, demands: TlsDemands | undefined): CommonContext => ({
   tls_params: demands ? tlsParameters(demands) : {},
@@ -39,11 +40,16 @@ const ownLeaf = (service: string, demands: TlsDemands | undefined): CommonContex
 
 type TlsParameters = Message<'envoy.extensions.transport_sockets.tls.v3.TlsParameters'>
 
-/** Suites of TLS 1.2 that OpenSSL has and Envoy has not; with one of them it would take no suite at all. */
+/**
+ * TLS 1.2 cipher suites that OpenSSL supports and Envoy does not. Including one would make Envoy reject the whole list.
+ */
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 const VERSIONS = ['TLS_AUTO', 'TLSv1_0', 'TLSv1_1', 'TLSv1_2', 'TLSv1_3'] as const
 
-/** What the config entry `mesh` says of TLS. Suites of which Envoy knows none are told as they are, and refused. */
+/**
+ * Converts the TLS settings of the `mesh` config entry. If Envoy supports none of the cipher suites, they are sent
+ * unchanged and Envoy rejects them.
+ */
 export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: TlsDemands): TlsParameters {
   const [min, max] = [MinVersion, MaxVersion].map((said) => VERSIONS.find((version) => version === said))
   const known = CipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? []).filter((name) => !UNKNOWN_TO_ENVOY.test(name))
@@ -54,13 +60,13 @@ export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: TlsDeman
   }
 }
 
-/** Whom a certificate has to name, one of them. */
+/** SAN matchers. A certificate must match at least one. */
 export type SubjectNames = NonNullable<
   Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>['match_typed_subject_alt_names']
 >
 
 /**
- * Takes calls of the mesh for a service.
+ * Builds the transport socket that accepts mTLS connections for a service.
  *
  * @param callers - the identities that the handshake admits
  */
@@ -87,9 +93,9 @@ export function downstreamTls(
 }
 
 /**
- * Calls a service of the mesh.
+ * Builds the transport socket for mTLS connections to a mesh service.
  *
- * @param spiffeIds - the only identities that may answer
+ * @param spiffeIds - the identities accepted in the server certificate
  */
 export function upstreamTls(
   service: string,
@@ -114,16 +120,16 @@ export function upstreamTls(
   }
 }
 
-/** By which authorities a server outside of the mesh is checked. */
+/** The CAs that verify a server outside the mesh. */
 export type TrustedRoots = Pick<
   Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>,
   'trusted_ca' | 'ca_certificate_provider_instance'
 >
 
-/** The authorities of the machine, where most distributions and images have them. */
+/** The system CA bundle, at the path that most distributions and images use. */
 const SYSTEM_ROOTS: TrustedRoots = { trusted_ca: { filename: '/etc/ssl/certs/ca-certificates.crt' } }
 
-/** Calls a server outside of the mesh, which has to prove its name or address. */
+/** Builds the transport socket for a server outside the mesh, and verifies its host name or IP address. */
 export function publicTls(host: string, roots = SYSTEM_ROOTS): TransportSocket {
   const isNamed = isIP(host) === 0
   return {

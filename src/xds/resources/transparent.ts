@@ -1,6 +1,6 @@
 /**
- * Connections that the application makes without naming an upstream: redirected to one listener, which tells them apart by where they
- * were to go.
+ * xDS resources for transparent proxy mode. The application's outbound connections are redirected to one listener,
+ * which routes them by original destination.
  */
 import { isIP } from 'node:net'
 import { type SidecarRuleset, serviceSni, serviceSpiffeId, type TransparentUpstream } from '#mesh'
@@ -11,11 +11,14 @@ import { routesName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
 import { upstreamTls } from './tls.ts'
 import { addressOf, ELSEWHERE, ORIGINAL_DESTINATION, seconds } from './values.ts'
 
-/** Rules redirect to it on the same machine. */
+/** The iptables or nftables rules redirect to loopback. */
 const ADDRESS = '127.0.0.1'
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** The listener for redirected connections. Envoy takes none that leads nowhere: without it they are refused. */
+/**
+ * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so in that case
+ * there is none and connections are refused.
+ */
 export function transparentListeners(ruleset: SidecarRuleset): Listener[] {
   const { Port, MeshOnly, Upstreams, Destinations } = ruleset.Transparent
   const inMesh = Upstreams.flatMap((each) => upstreamChains(ruleset, each))
@@ -68,7 +71,7 @@ function upstreamChains(
   return [whole, { filter_chain_match: { prefix_ranges: prefixes(InstanceAddresses) }, filters }]
 }
 
-/** The clusters that only redirected connections lead to. */
+/** Returns the clusters that only redirected connections use. */
 export function transparentClusters(ruleset: SidecarRuleset): Cluster[] {
   const { Port, MeshOnly, Upstreams } = ruleset.Transparent
   if (Port === 0) return []
@@ -80,7 +83,7 @@ export function transparentClusters(ruleset: SidecarRuleset): Cluster[] {
   ]
 }
 
-/** Goes on to where a connection was to go. */
+/** A passthrough cluster, which connects to the original destination. */
 const originalDestination = (name: string): Cluster => ({
   name,
   type: 'ORIGINAL_DST',

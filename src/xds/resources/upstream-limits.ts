@@ -1,7 +1,7 @@
 /**
- * How many connections and requests an upstream gets at a time, and which of its instances are left out after failures.
+ * An upstream's circuit breaker thresholds and passive health check (outlier detection).
  *
- * Registrations and config entries spell the same settings in two ways.
+ * Registrations spell these settings in snake_case, and config entries in CamelCase.
  */
 import { parseNanoseconds } from '#base'
 import { type RulesetUpstream, spelledAlike } from '#mesh'
@@ -23,7 +23,7 @@ export function upstreamLimits({ Config }: Configured): Thresholds {
   }
 }
 
-/** The outlier detection that is configured for an upstream; empty where none is. */
+/** The outlier detection that is configured for an upstream; empty if there is none. */
 export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster['outlier_detection']> {
   const health = spelledAlike(Config['passive_health_check'])
   return {
@@ -38,7 +38,7 @@ export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster[
 /** When a gateway fails, all requests are retried at once. Envoy's default allows three retries at a time. */
 export const RETRY_BUDGET: Thresholds = { retry_budget: { budget_percent: { value: 100 }, min_retry_concurrency: 100 } }
 
-/** A field with a number, where there is one: 0 is one, too. */
+/** Returns the field if the value is a non-negative integer, including 0. */
 function number<F extends string>(field: F, value: unknown): { readonly [K in F]?: number } {
   const read = typeof value === 'string' || typeof value === 'number' ? Number(value) : Number.NaN
   return Number.isSafeInteger(read) && read >= 0 ? one(field, read) : {}

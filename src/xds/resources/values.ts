@@ -1,13 +1,13 @@
 /**
- * Small values that many resources have: addresses, times, and where more is to be asked for.
+ * Small values shared by many xDS resources: addresses, durations, config sources and listener filters.
  */
 import { type Message, typed } from '../messages.ts'
 import type { Cluster, Listener } from './kinds.ts'
 
-/** Resources of other kinds come by the same stream. */
+/** Config source for resources that come over the same ADS stream. */
 export const ADS: Message<'envoy.config.core.v3.ConfigSource'> = { ads: {}, resource_api_version: 'V3' }
 
-/** An address and port, or the path of a Unix socket, which is taken where it is not empty. */
+/** Converts an address and port, or a Unix socket path, which takes precedence if set. */
 export function addressOf(place: {
   readonly Address: string
   readonly Port: number
@@ -23,13 +23,13 @@ export function addressOf(place: {
 /** Envoy rejects durations of about 292 years and more. */
 const MAX_DURATION_MS = 9e12
 
-/** A duration as protobuf's JSON has it: at most nine decimals, and no exponent. */
+/** Formats a duration for protobuf JSON: at most nine decimals, and no exponent. */
 export const seconds = (ms: number): string =>
   `${(Math.min(ms, MAX_DURATION_MS) / 1000).toFixed(9).replace(/\.?0+$/, '')}s`
 
 /**
- * A timeout of a route. In config entries 0 keeps Envoy's default and a negative value turns the timeout off, for which Envoy uses 0.
- * Envoy counts whole milliseconds, so a fraction of one is rounded up.
+ * Converts a route timeout. In config entries, 0 keeps Envoy's default and a negative value disables the timeout, for
+ * which Envoy uses 0. Envoy uses whole milliseconds, so fractions are rounded up.
  */
 export function routeTimeout(
   field: 'timeout' | 'idle_timeout',
@@ -41,27 +41,27 @@ export function routeTimeout(
 /** Turns off both timeouts of a route. */
 export const NO_TIMEOUTS: Message<'envoy.config.route.v3.RouteAction'> = { timeout: '0s', idle_timeout: '0s' }
 
-/** Whether connections speak HTTP/2, so that both sides have to know it from the beginning. */
+/** Whether a protocol uses HTTP/2 with prior knowledge. */
 export const speaksHttp2 = (protocol: string): boolean => protocol === 'http2' || protocol === 'grpc'
 
-/** Instances that fail, or are not ready yet, are never called in place of those that are, nor where there are no others. */
+/** Disables panic mode: unhealthy or unready instances never get traffic, even if there are no others. */
 export const HEALTHY_ONLY: Pick<Cluster, 'common_lb_config'> = { common_lb_config: { healthy_panic_threshold: {} } }
 
-/** Has connections shared out evenly among Envoy's threads, where somebody asks for it. */
+/** Balances connections exactly across Envoy's worker threads, if configured. */
 export const balanced = (said: unknown): Pick<Listener, 'connection_balance_config'> =>
   said === 'exact_balance' ? { connection_balance_config: { exact_balance: {} } } : {}
 
-/** Tells where a redirected connection was to go. */
+/** Restores the original destination of a redirected connection. */
 export const ORIGINAL_DESTINATION: Message<'envoy.config.listener.v3.ListenerFilter'> = {
   name: 'envoy.filters.listener.original_dst',
   typed_config: typed('envoy.extensions.filters.listener.original_dst.v3.OriginalDst', {}),
 }
 
-/** Tells which server name a connection asks for. */
+/** Reads the SNI of a connection. */
 export const TLS_INSPECTOR: Message<'envoy.config.listener.v3.ListenerFilter'> = {
   name: 'envoy.filters.listener.tls_inspector',
   typed_config: typed('envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector', {}),
 }
 
-/** The cluster that passes a redirected connection on to where it was to go. */
+/** The name of the passthrough cluster, which forwards a redirected connection to its original destination. */
 export const ELSEWHERE = 'original-destination'
