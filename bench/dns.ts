@@ -85,7 +85,7 @@ async function question(child: Child, name: string, type: number): Promise<Bench
     costs.bare.push(await costOf(child.ports.echo))
     costs.ours.push(await costOf(child.ports.dns))
   }
-  const what = `CPU of DNS ${name}; bare: UDP echo, same bytes`
+  const what = `CPU of DNS ${name}; baseline: UDP echo, same bytes`
   return benchResult(what, 'µs', median(costs.ours), median(costs.bare), { ratioAtMost: 2 })
 }
 

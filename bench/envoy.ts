@@ -73,7 +73,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const ours = await open(world.portOf('web api'), '/', CONNECTIONS)
     const bare = await open(calling, '/', CONNECTIONS)
     for (const each of [ours, bare]) await ask(each, WARM_MS)
-    const rounds: { ours: Round; bare: Round }[] = []
+    const rounds: { ours: Round; baseline: Round }[] = []
     while (rounds.length < ROUNDS) rounds.push({ ours: await ask(ours, RUN_MS), bare: await ask(bare, RUN_MS) })
     for (const connection of [...ours, ...bare]) connection.close()
     const of = (who: keyof (typeof rounds)[number], what: keyof Round) => median(rounds.map((each) => each[who][what]))

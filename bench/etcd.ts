@@ -159,7 +159,7 @@ async function writes(servers: Servers, endpoints: readonly string[]): Promise<B
         () => three.put(writers, RUN_MS),
         () => one.put(writers, RUN_MS),
       ])
-      const what = `durable PUT /v1/kv, ${writers} connections, 3 servers; bare: as many writers, batched`
+      const what = `durable PUT /v1/kv, ${writers} connections, 3 servers; baseline: as many writers, batched`
       const goal: Goal | undefined = main ? { ratioAtLeast: 0.5 } : undefined
       results.push(benchResult(`${what} by 3 processes`, 'writes/s', served, byThree, goal))
       results.push(benchResult(`${what} by 1 process, in step`, 'writes/s', served, byOne))
@@ -182,7 +182,8 @@ export async function run(): Promise<BenchResult[]> {
       const bare = await bareSightings(cluster.endpoints)
       // What is not measurable is not better than this.
       const bareMs = (share: number) => Math.max(0.1, quantile(bare, share))
-      const sight = 'from a write’s answer until another server tells it; bare: a watch at another member'
+      const sight =
+        'time from a write’s response until it is visible on another server; baseline: a watch at another member'
       return [
         ...puts,
         benchResult(`${sight}, p50`, 'ms', quantile(seen, 0.5), bareMs(0.5)),

@@ -115,10 +115,10 @@ export async function run(): Promise<readonly BenchResult[]> {
     const connections = await costs('connections')
     const perGb = (us: number) => (us * GB) / 1_000
     return [
-      benchResult('CPU of the mesh gateway per GB; bare: HAProxy', 'ms', perGb(bytes[0]), perGb(bytes[1]), {
+      benchResult('CPU of the mesh gateway per GB; baseline: HAProxy', 'ms', perGb(bytes[0]), perGb(bytes[1]), {
         ratioAtMost: 1.2,
       }),
-      benchResult('CPU of the mesh gateway per new connection; bare: HAProxy', 'µs', ...connections, {
+      benchResult('CPU of the mesh gateway per new connection; baseline: HAProxy', 'µs', ...connections, {
         ratioAtMost: 1.5,
       }),
     ]

@@ -126,7 +126,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const loader = await startLoad(server.httpPort)
     const loaded = await probe(lanPort)
     const perSecond = Math.round(await stopLoad(loader))
-    const what = `while HTTP is saturated (${perSecond} answers/s); bare: the same server, idle`
+    const what = `while HTTP is saturated (${perSecond} responses/s); baseline: the same server, idle`
     return [
       benchResult(
         `LAN probes answered within ${ANSWER_WITHIN_MS} ms, ${what}`,

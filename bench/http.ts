@@ -67,7 +67,7 @@ async function question(child: Child, { name, path, ratioAtMost }: (typeof QUEST
     costs.ours.push(await costOf(child, ours, RUN_MS))
   }
   for (const connection of [...ours, ...bare]) connection.close()
-  const what = `CPU of GET ${name}; bare: node:http, same bytes`
+  const what = `CPU of GET ${name}; baseline: node:http, same bytes`
   return benchResult(what, 'µs', median(costs.ours), median(costs.bare), { ratioAtMost })
 }
 
@@ -114,11 +114,11 @@ async function watchers(child: Child, api: number, which: string, ratioAtMost: n
   }
   const what = `${WATCHERS} watchers woken by one change${which}`
   return [
-    benchResult(`CPU of each of ${what}; bare: node:http, same bytes`, 'µs', median(runs.ours), median(runs.bare), {
+    benchResult(`CPU of each of ${what}; baseline: node:http, same bytes`, 'µs', median(runs.ours), median(runs.bare), {
       ratioAtMost,
     }),
     benchResult(
-      `time to the last of ${what}; bare: node:http, same bytes`,
+      `time to the last of ${what}; baseline: node:http, same bytes`,
       'ms',
       median(runs.oursMs),
       median(runs.bareMs),

@@ -44,7 +44,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const percents = await percentsOf([servers, members])
     const [memory = 0, bareMemory = 0] = [servers, members].map((pids) => sumOf(pids, memoryOf) / BYTES_PER_MIB)
     const [cpu = 0, bareCpu = 0] = percents
-    const what = 'of three idle servers and their members of etcd; bare: three members of etcd'
+    const what = 'of three idle servers and their etcd members; baseline: three etcd members'
     return [
       benchResult(`CPU, of one core, ${what}`, '%', cpu, bareCpu, { valueAtMost: CPU_GOAL_PERCENT }),
       benchResult(`anonymous memory ${what}`, 'MiB', memory, bareMemory, { valueAtMost: MEMORY_GOAL_MIB }),

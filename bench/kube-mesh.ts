@@ -133,7 +133,7 @@ async function measure(clusters: Clusters, dc1: KubeDatacenter, dc2: KubeDatacen
   const [used, bare] = [memoryOf(clusters, sidecar), memoryOf(clusters, `pod/${BARE_ENVOY}`)]
   return [
     benchResult('a new pod is ready → the other cluster calls it', 's', newPodS, CONSUL.newPodS, { valueAtMost: 2 }),
-    benchResult('an intention is written → in force in the other cluster', 's', intentionS, CONSUL.intentionS, {
+    benchResult('intention written → enforced in the other cluster', 's', intentionS, CONSUL.intentionS, {
       valueAtMost: 0.3,
     }),
     benchResult('anonymous memory of a sidecar', 'MiB', used, bare, { valueAtMost: bare + 3 }),

@@ -116,7 +116,7 @@ async function serversAtRest(datacenter: KubeDatacenter): Promise<readonly Bench
   const tookS = await secondsOf(() => delay(REST_MS))
   const after = await datacenter.usage('server')
   const percent = (100 * cpuBetween(before, after)) / tookS
-  const what = 'of the servers and their members of etcd at rest'
+  const what = 'of the idle servers and their etcd members'
   return [
     benchResult(`anonymous memory ${what}`, 'MiB', after.anonymousMib, undefined, { valueAtMost: 200 }),
     benchResult(`CPU, of one core, ${what}`, '%', percent, undefined, { valueAtMost: 4 }),
@@ -182,7 +182,7 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
     await allAlive(both, servers)
   })
   tell(
-    'all servers of a datacenter deleted → each reads the other, no ghosts',
+    'all servers of a datacenter deleted → cross-datacenter reads work, no stale members',
     's',
     deletedS,
     figures.consulDeletedS,

@@ -97,13 +97,13 @@ export async function run(): Promise<readonly BenchResult[]> {
     const ownMb = await idleMb(cache, REST_MS, anonymousMb)
     const bareMb = residentMb(bare.pid ?? 0)
     const what = 'resident memory of a server'
-    const yardstick = 'bare: an empty Node process'
+    const yardstick = 'baseline: an empty Node process'
     const proxies = await proxiesMb()
     const proxyGoal = { valueAtMost: PROXY_GOAL_MB }
     return [
       benchResult(`${what}, idle; ${yardstick}`, 'MB', laterMb, bareMb, { valueAtMost: IDLE_GOAL_MB }),
       benchResult(`${what}, idle after the first start ever; ${yardstick}`, 'MB', firstMb, bareMb),
-      benchResult(`anonymous memory of a server at rest; ${yardstick}`, 'MB', ownMb, anonymousMb(bare.pid ?? 0), {
+      benchResult(`anonymous memory of an idle server; ${yardstick}`, 'MB', ownMb, anonymousMb(bare.pid ?? 0), {
         valueAtMost: OWN_GOAL_MB,
       }),
       benchResult(`resident memory of a mesh gateway, idle; ${yardstick}`, 'MB', proxies.gateway, bareMb, proxyGoal),

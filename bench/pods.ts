@@ -123,9 +123,9 @@ export async function run(): Promise<readonly BenchResult[]> {
       benchResult(`${PODS} pods are ready at once → healthy in the catalog`, 's', tookS, undefined, {
         valueAtMost: 10,
       }),
-      benchResult('CPU of the controller meanwhile', 's', cpuS, undefined, { valueAtMost: 10 }),
-      benchResult('its anonymous memory', 'MiB', after.anonymousMib, undefined, { valueAtMost: 200 }),
-      benchResult('CPU of an answer about a new pod', 'ms', reviewMs, undefined, { valueAtMost: 20 }),
+      benchResult('controller CPU during that time', 's', cpuS, undefined, { valueAtMost: 10 }),
+      benchResult('controller anonymous memory', 'MiB', after.anonymousMib, undefined, { valueAtMost: 200 }),
+      benchResult('CPU per admission request', 'ms', reviewMs, undefined, { valueAtMost: 20 }),
     ]
   } finally {
     if (controller.connected) controller.disconnect()

@@ -61,10 +61,10 @@ export async function run(): Promise<BenchResult[]> {
     [4, 3.4],
   ] as const) {
     const many = await rates(threads - 1)
-    const by = `by ${threads} threads with a tenth of a core each; by one`
+    const by = `by ${threads} threads with a tenth of a core each; baseline: one thread`
     results.push(
       benchResult(`GET health/service, 25 instances, answered ${by}`, '/s', many.http, alone.http, { ratioAtLeast }),
-      benchResult(`DNS questions answered ${by}`, '/s', many.dns, alone.dns, { ratioAtLeast }),
+      benchResult(`DNS queries answered ${by}`, '/s', many.dns, alone.dns, { ratioAtLeast }),
     )
   }
   return results

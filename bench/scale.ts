@@ -208,7 +208,7 @@ export async function run(): Promise<readonly BenchResult[]> {
       { valueAtMost: 8 },
     ),
     benchResult(
-      `CPU of a registration beside ${many} instances; beside ${few}`,
+      `CPU of a registration with ${many} instances; baseline: with ${few}`,
       'µs',
       large.registrationUs,
       small.registrationUs,

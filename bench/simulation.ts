@@ -46,7 +46,7 @@ function memberCost(): BenchResult {
   pool.run(MEASURED_MS)
   const perSecond = (cost: Cost, members: number) => (1_000 * cost.ms) / members / (MEASURED_MS / 1_000)
   return benchResult(
-    `time of a LAN member per second in a pool of ${MEMBERS}, all of which it knows; bare: one that knows ${KNOWN_BY_MOST}`,
+    `time of a LAN member per second in a pool of ${MEMBERS}, all of which it knows; baseline: one that knows ${KNOWN_BY_MOST}`,
     'µs',
     perSecond(all, large.size),
     perSecond(few, MEMBERS - large.size),

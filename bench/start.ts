@@ -57,7 +57,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const at = `-http-addr=127.0.0.1:${server.httpPort}`
     const bareS = cpuOf(process.execPath, '-e', '0')
     const ask = (name: string, goalS: number, ...more: readonly string[]) => {
-      const question = `CPU of hanse ${name}; bare: an empty Node process`
+      const question = `CPU of hanse ${name}; baseline: an empty Node process`
       return benchResult(question, 's', cpuOf(HANSE, ...name.split(' '), ...more), bareS, { valueAtMost: goalS })
     }
     await server.ask('PUT', '/v1/kv/a', { body: 'x' })
@@ -69,7 +69,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     ]
     const starts: number[] = []
     while (starts.length < SERVER_STARTS) starts.push(await cpuUntilServing())
-    const question = 'CPU of a server until it answers; bare: an empty Node process'
+    const question = 'CPU of a server until its first response; baseline: an empty Node process'
     return [...commands, benchResult(question, 's', median(starts), bareS, { valueAtMost: SERVER_GOAL_S })]
   } finally {
     await server.stop()

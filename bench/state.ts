@@ -87,7 +87,7 @@ async function writes(state: State, engine: Engine): Promise<BenchResult> {
   const yardstick = await writing(commit)
   const value = await writing(put)
   return benchResult(
-    `a service changed, ${WRITERS} writers, against the engine's commit of its bytes`,
+    `a service changed, ${WRITERS} writers; baseline: the engine's commit of its bytes`,
     'us',
     value,
     yardstick,
@@ -98,7 +98,12 @@ async function reads(state: State, service: string): Promise<BenchResult> {
   const { value: list } = state.read((tx) => tx.instances(service))
   const yardstick = await repeat(() => list.slice())
   const value = await repeat(() => state.read((tx) => tx.instances(service)))
-  return benchResult(`a read of ${list.length} instances, against the copy of an array of them`, 'us', value, yardstick)
+  return benchResult(
+    `a read of ${list.length} instances; baseline: the copy of an array of them`,
+    'us',
+    value,
+    yardstick,
+  )
 }
 
 async function watches(state: State): Promise<readonly BenchResult[]> {
@@ -123,9 +128,14 @@ async function watches(state: State): Promise<readonly BenchResult[]> {
     return called
   })
   return [
-    benchResult(`each of ${WATCHERS} watches armed, its read included, against a Set of callbacks`, 'us', arm, yardArm),
     benchResult(
-      `each of ${WATCHERS} watches fired, the write included, against a Set of callbacks`,
+      `each of ${WATCHERS} watches armed, its read included; baseline: a Set of callbacks`,
+      'us',
+      arm,
+      yardArm,
+    ),
+    benchResult(
+      `each of ${WATCHERS} watches fired, the write included; baseline: a Set of callbacks`,
       'us',
       fire,
       yardFire,
@@ -147,7 +157,7 @@ async function load(engine: Engine): Promise<BenchResult> {
     await (await openState(engine)).close()
     return 1000
   })
-  return benchResult(`${records} records loaded into tables, against a Map of their bytes`, 'ms', value, yardstick)
+  return benchResult(`${records} records loaded into tables; baseline: a Map of their bytes`, 'ms', value, yardstick)
 }
 
 function openState(engine: Engine): Promise<State> {

@@ -68,8 +68,8 @@ export async function run(): Promise<BenchResult[]> {
       const { perSecond, cpuUsEach } = await commits(engine, writers)
       const who = `${writers} ${writers === 1 ? 'writer' : 'writers'}`
       results.push(
-        benchResult(`durable commits, ${who}; bare: SQLite, one by one`, 'commits/s', perSecond, bare.perSecond),
-        benchResult(`CPU of a durable commit, ${who}; bare: SQLite, one by one`, 'µs', cpuUsEach, bare.cpuUsEach),
+        benchResult(`durable commits, ${who}; baseline: SQLite, one by one`, 'commits/s', perSecond, bare.perSecond),
+        benchResult(`CPU of a durable commit, ${who}; baseline: SQLite, one by one`, 'µs', cpuUsEach, bare.cpuUsEach),
       )
     }
     return results

@@ -70,12 +70,12 @@ const WRITES: readonly Write[] = [
     goal: { ratioAtMost: 4 },
   },
   {
-    name: 'PUT catalog/register, the same again',
+    name: 'PUT catalog/register, an unchanged instance',
     of: (writer) => registration(writer, 0),
     goal: { ratioAtMost: 4 },
   },
   {
-    name: 'PUT catalog/register, another output of the check',
+    name: 'PUT catalog/register, new check output',
     of: (writer) => {
       let count = 0
       return () => registration(writer, 0, `answered ${count++}`)
@@ -163,7 +163,7 @@ async function measured(write: Write, servers: readonly Asked[]): Promise<readon
 function results({ name, goal }: Write, [ours, bare, consul]: readonly Figures[]): readonly BenchResult[] {
   if (ours === undefined || bare === undefined) return []
   const cpu = `CPU of a durable ${name}`
-  const besideBare = benchResult(`${cpu}; bare: node:http and SQLite`, 'µs', ours.cpuUs, bare.cpuUs, goal)
+  const besideBare = benchResult(`${cpu}; baseline: node:http and SQLite`, 'µs', ours.cpuUs, bare.cpuUs, goal)
   if (consul === undefined) return [besideBare]
   const rateGoal: Goal | undefined = name === 'PUT kv' ? { ratioAtLeast: 2.5 } : undefined
   return [

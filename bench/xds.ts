@@ -126,7 +126,7 @@ const manyProxies = () =>
     const streams = await connect(callers)
     const ms = await tellingMs(streams, 'endpoints', moving(datacenter, 'api'), moving(datacenter, 'other'))
     return benchResult(
-      `CPU for each of ${PROXIES} proxies at a change that all depend on`,
+      `CPU for each of ${PROXIES} proxies on a change that affects all of them`,
       'us',
       (ms * 1_000) / PROXIES,
       undefined,
