@@ -1,4 +1,4 @@
-# One image for servers, controller and gateways, with the commands `hanse` and `consul`.
+# One image for servers, the controller and gateways. It provides the `hanse` command and its alias `consul`.
 #
 #   docker build -t "hanse:$(node -p 'require("./package.json").version')" .
 
@@ -9,14 +9,14 @@ RUN npm ci --ignore-scripts
 COPY . .
 RUN node scripts/build.mjs --out /release && mkdir /node && cp node_modules/node-linux-*/bin/node node_modules/node-linux-*/LICENSE /node
 
-# The member of etcd that each of several servers runs.
+# In a highly available datacenter, each server runs a managed etcd member.
 FROM quay.io/coreos/etcd:v3.5.21 AS etcd
 
 FROM debian:bookworm-slim
-# Leads the connections of injected pods to their sidecars.
+# nftables redirects the traffic of injected pods to their sidecars.
 RUN apt-get update && apt-get install --yes --no-install-recommends nftables && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 1000 --user-group --create-home node
-# The Node that package.json pins: on any other version the HTTP fast path is off, and reader threads serve only DNS.
+# Use the Node version pinned in package.json. On any other version, the HTTP fast path is disabled and worker threads serve only DNS.
 COPY --from=build /node/node /usr/local/bin/node
 COPY --from=build /node/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcd
@@ -24,8 +24,8 @@ COPY --from=build /release /opt/hanse
 ENV NODE_COMPILE_CACHE=/opt/hanse/compiled
 RUN ln -s /opt/hanse/bin/hanse /usr/local/bin/hanse && ln -s /opt/hanse/bin/hanse /usr/local/bin/consul \
   && mkdir -p /consul/data /opt/hanse/compiled && chown -R 1000:1000 /consul /opt/hanse/compiled
-# What a server and a gateway compile while they run here for a moment, they need not compile at each start. Node keeps it for
-# the user who ran them, who may not change it later: it is code.
+# Warm the compile cache by running a server and a gateway briefly. Node keeps the cache per user, so this runs as the runtime user.
+# The cache is then made read-only for that user, because it contains executable code.
 USER 1000:1000
 RUN (timeout --signal=TERM 6 hanse agent -dev & timeout --signal=TERM 6 hanse connect proxy -gateway=mesh; wait) > /dev/null; \
   hanse members > /dev/null 2>&1; hanse version

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:kube`: the benchmarks in Kubernetes clusters, with this checkout's image in them; with `--contexts A,B` in
- * clusters that are there. `npm run bench:kube -- kube-1` asks the one that is named.
+ * `npm run bench:kube`: runs the Kubernetes benchmarks with this checkout's image. `--contexts A,B` uses existing
+ * clusters, and `npm run bench:kube -- kube-1` runs only the named benchmark.
  */
 import { parseArgs } from 'node:util'
 import { buildRelease } from './build.mjs'
@@ -18,7 +18,7 @@ if (clusters.problem) {
   process.stderr.write(`cannot run the benchmarks: ${clusters.problem}\nhint: ${clusters.hint}\n`)
   process.exit(1)
 }
-// The program cleans the clusters.
+// The benchmarks need the `hanse` command to clean up the clusters.
 await buildRelease()
 const names = positionals.length > 0 ? positionals : ['kube-1', 'kube-3', 'kube-mesh']
 const code = await runPinnedNode(['bench/run.ts', ...names])

@@ -1,8 +1,8 @@
 /**
- * Builds the web interface from `ui/` into `ui/built/`, from where servers of this checkout and the release serve it.
+ * Builds the web interface from `ui/` into `ui/built/`, which servers serve both from a checkout and from a release.
  *
- * One script, what few pages need of it in files of their own, one style sheet, the typeface and the icons, whose names hold a
- * hash of what is in them, and the page that names them.
+ * The output is index.html and its assets: the main script, lazily loaded chunks, a style sheet, the font and the
+ * icons. Asset names contain a content hash.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,14 +10,15 @@ import { join } from 'node:path'
 import { root } from './processes.mjs'
 
 export const UI_FOLDER = 'ui/built'
-/** The letters of western languages in all weights; others come from the system. */
+/** The Latin subset of the variable font. Other scripts fall back to system fonts. */
 const TYPEFACE = 'node_modules/@fontsource-variable/inter/files/inter-latin-wght-normal.woff2'
 
 /**
- * Writes what has changed, so that servers may read meanwhile, and removes what an earlier build has left.
+ * Builds the web interface and removes stale assets. Writes only changed files, so running servers can keep serving
+ * during a build.
  *
- * @param {string[]} [folders] - where it is written, besides this checkout
- * @returns {Promise<string[]>} the files that the script was made from, for their licences
+ * @param {string[]} [folders] - additional output directories
+ * @returns {Promise<string[]>} the input files, used to collect licenses
  */
 export async function buildUi(folders = []) {
   const { rolldown } = await import('rolldown')
@@ -35,9 +36,9 @@ export async function buildUi(folders = []) {
   })
   await bundle.close()
   const [script, ...later] = output
-  // It would run a second time under the name without a hash.
+  // A chunk would import the main script by its unhashed name, which would run it a second time.
   const again = later.find(({ imports }) => imports.includes(script.fileName))
-  if (again) throw new Error(`"${again.fileName}" is loaded later and imports the script of the page`)
+  if (again) throw new Error(`lazily loaded chunk "${again.fileName}" must not import the main script`)
 
   const files = new Map(later.map(({ fileName, code }) => [fileName, code]))
   let [page, style] = [read('index.html'), readStyle()]
@@ -65,7 +66,7 @@ function write(folder, page, files) {
   for (const name of readdirSync(assets)) if (!files.has(name)) rmSync(join(assets, name))
 }
 
-/** What all pages share comes first: the others may say it anew. */
+/** Concatenates the style sheets. base.css comes first, so that the others can override it. */
 function readStyle() {
   const names = readdirSync(join(root, 'ui', 'style')).filter((name) => name !== 'base.css')
   return ['base.css', ...names.sort()].map((name) => read(join('style', name))).join('\n')

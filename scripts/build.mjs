@@ -1,12 +1,12 @@
 /**
- * `npm run build`: the release in `dist/`, plain JavaScript that needs Node and no other package.
+ * `npm run build`: bundles the release into `dist/` as plain JavaScript that needs only Node.
  *
- * It is laid out as it is installed: `bin/hanse`, `lib/hanse/` (the program, its threads, and what commands load when they
- * are called), and a `package.json` with which `npm install -g` and `npm pack` take it. A server starts from it with half
- * of the work that it needs from source.
+ * The layout is the installed layout: `bin/hanse`, `lib/hanse/` (the entry points and lazily loaded chunks), and a
+ * `package.json` for `npm install -g` and `npm pack`. Starting a server from the release takes half the CPU time of
+ * starting it from source.
  *
- *   npm run build [-- --out FOLDER]
- *   npm run build -- --tarball     hanse-VERSION-linux-ARCH.tar.gz, with its own Node, for machines that have none
+ *   npm run build [-- --out DIRECTORY]
+ *   npm run build -- --tarball     hanse-VERSION-linux-ARCH.tar.gz, which includes Node
  */
 import {
   copyFileSync,
@@ -26,7 +26,7 @@ import { bundledPackages, cycloneDx, licenseTexts } from './bundled-packages.mjs
 import { ensurePackages } from './packages.mjs'
 import { capture, root } from './processes.mjs'
 
-/** Files that start on their own: the program, its threads, the service that `hanse up` shows, and the regex engine. */
+/** Entry points: the CLI, its worker threads, the demo service of `hanse up`, and the regex engine. */
 const ENTRIES = [
   'src/cli/main.ts',
   'src/gossip/thread.ts',
@@ -35,26 +35,30 @@ const ENTRIES = [
   'src/local/demo-service.ts',
   'src/codec/re2-engine.ts',
 ]
-/** The gRPC library loads this only to serve its statistics and reports of load. A server would keep its text in memory. */
+/**
+ * grpc-js needs this package only for channelz and load reports. It is stubbed out, because V8 keeps all loaded source
+ * in memory.
+ */
 const UNUSED_PACKAGE = /\/node_modules\/@grpc\/proto-loader\//
-/** What of the checkout the release has as it is; `docs/` and the tests stay out. */
+/** Files that are copied into the release unchanged. `docs/` and the tests are not shipped. */
 const COPIED = ['bin/hanse', 'scripts/node.sh', 'LICENSE', 'README.md']
 const COPIED_FOLDERS = ['charts', 'systemd']
-/** Where the program is within the release: as deep as `src/cli/`, because modules find `bin/hanse` by `../../bin/hanse`. */
+/** Output directory of the bundle. It must be as deep as `src/cli/`, because modules refer to `../../bin/hanse`. */
 const PROGRAM_FOLDER = 'lib/hanse'
-/** A module names the file of a thread or a process by this; the release has it under the same name as JavaScript. */
+/** Matches a reference to the entry point of a worker thread or child process. The build rewrites `.ts` to `.js`. */
 const OWN_FILE = /new URL\('\.\/([a-z0-9-]+)\.ts', import\.meta\.url\)/g
 /**
- * V8 keeps the text of the program, in two bytes for each character of a file where one byte is not enough for all: 2 MB of
- * a server. What follows a backslash would mean something else as an escape.
+ * Non-ASCII characters, which the build escapes. A single one can make V8 store a whole file's source at two bytes per
+ * character, which costs a server 2 MB. A character after a backslash is skipped, because escaping it would change its
+ * meaning.
  */
 const OTHER_CHARACTERS = /(?<!\\)[\u0080-\uffff]/g
 
 /**
- * Writes the release over what a folder has of an earlier one; programs that run from it go on.
+ * Builds the release, overwriting an earlier build. Processes started from that build keep running.
  *
- * @param {string} [out] - the folder, `dist/` where none is given
- * @returns {Promise<string>} the path of the `hanse` command in it
+ * @param {string} [out] - the output directory (default: `dist/`)
+ * @returns {Promise<string>} the path of the `hanse` command
  */
 export async function buildRelease(out = join(root, 'dist')) {
   const { rolldown } = await import('rolldown')
@@ -62,23 +66,25 @@ export async function buildRelease(out = join(root, 'dist')) {
     cwd: root,
     input: Object.fromEntries(ENTRIES.map((file) => [basename(file, '.ts'), file])),
     platform: 'node',
-    // Modules here only define things, so a program has those alone that it uses, however a folder's index.ts lists more.
+    // Modules in src/ have no side effects (see `treeshake`), so each entry point gets only the modules that it uses,
+    // not all that an index.ts exports.
     checks: { ineffectiveChunkOptimization: false },
     transform: {
       define: { 'import.meta.main': 'require.main === module' },
-      // The global one is a getter, which is called at each use.
+      // The global `Buffer` is a getter that would run on every use.
       inject: { Buffer: ['node:buffer', 'Buffer'] },
     },
     treeshake: { moduleSideEffects: [{ test: /\/src\//, sideEffects: false }] },
     plugins: [
-      { name: 'own files', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } },
+      { name: 'entry point URLs', transform: { filter: { id: /\/src\/.*\.ts$/ }, handler: nameReleasedFiles } },
       { name: 'unused package', load: { filter: { id: UNUSED_PACKAGE }, handler: () => 'module.exports = {}' } },
-      { name: 'plain characters', generateBundle: (_, files) => Object.values(files).forEach(escapeCharacters) },
+      { name: 'ASCII only', generateBundle: (_, files) => Object.values(files).forEach(escapeCharacters) },
     ],
   })
   const { output } = await bundle.write({
     dir: join(out, PROGRAM_FOLDER),
-    // As a module, `import … from 'node:http'` would load all that it can do, with a WebSocket client: 0.08 s of CPU.
+    // In an ES module, importing 'node:http' evaluates all its lazy exports, including the WebSocket client, which
+    // costs 0.08 s of CPU.
     format: 'cjs',
     entryFileNames: '[name].js',
     chunkFileNames: '[name]-[hash].js',
@@ -103,13 +109,16 @@ export async function buildRelease(out = join(root, 'dist')) {
 }
 
 /**
- * Packs the release together with the Node that it runs on.
+ * Builds a tarball of the release and the pinned Node.
  *
  * @returns {Promise<string>} the path of the archive, in the working directory
  */
 export async function buildTarball() {
   const node = join('node_modules', `node-linux-${process.arch}`, 'bin', 'node')
-  if (!existsSync(join(root, node))) throw new Error(`cannot pack "${node}": npm has no Node for this platform`)
+  if (!existsSync(join(root, node)))
+    throw new Error(
+      `cannot build the tarball: "${node}" is missing; the pinned Node is not available for this platform`,
+    )
   const staging = mkdtempSync(join(tmpdir(), 'hanse-tarball-'))
   try {
     const { name, version } = releasePackage()
@@ -118,7 +127,7 @@ export async function buildTarball() {
     cpSync(join(root, node), join(staging, folder, node))
     const archive = resolve(`${folder}-linux-${process.arch}.tar.gz`)
     const { code, output } = await capture('tar', ['--owner=0', '--group=0', '-czf', archive, '-C', staging, folder])
-    if (code !== 0) throw new Error(`tar ended with ${code}: ${output}`)
+    if (code !== 0) throw new Error(`tar exited with code ${code}: ${output}`)
     return archive
   } finally {
     rmSync(staging, { recursive: true, force: true })
@@ -130,7 +139,7 @@ function escapeCharacters(file) {
   file.code = file.code.replace(OTHER_CHARACTERS, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
-/** Makes the names of files that start on their own lead into the release. */
+/** Rewrites references to entry points to their bundled `.js` files. */
 function nameReleasedFiles(source, path) {
   return source.replace(OWN_FILE, (_, name) => {
     if (ENTRIES.some((file) => basename(file, '.ts') === name)) return `new URL('./${name}.js', import.meta.url)`
@@ -138,7 +147,9 @@ function nameReleasedFiles(source, path) {
   })
 }
 
-/** What npm has to know of the release: all packages are in it, but for the Node that it runs on. */
+/**
+ * Returns the release's package.json. Its only dependency is the pinned Node, because all other packages are bundled.
+ */
 function releasePackage() {
   const { name, version, description, license, engines, optionalDependencies } = JSON.parse(
     readFileSync(join(root, 'package.json'), 'utf8'),

@@ -1,8 +1,8 @@
 /**
- * `npm run check`: the one gate before a commit. Types, lint and format, and the project's own rules.
+ * `npm run check`: the pre-commit checks for types, lint, formatting and the project's own rules.
  *
- * All steps run, at the same time, so that one look shows everything there is to repair; a step that passed says only
- * that. Tests of behaviour are `npm test`.
+ * All steps run in parallel and to completion, so one run shows every problem. Only failed steps print their output.
+ * For behavior tests, run `npm test`.
  */
 import { join } from 'node:path'
 import { ensurePackages } from './packages.mjs'
@@ -20,7 +20,7 @@ const steps = [
   { name: 'types of the web interface', run: () => typesOf('ui') },
   {
     name: 'lint and format',
-    hint: 'npm run format repairs what can be repaired',
+    hint: 'run "npm run format" to apply the automatic fixes',
     run: () =>
       capture(process.execPath, [
         join(modules, '@biomejs', 'biome', 'bin', 'biome'),
@@ -31,7 +31,7 @@ const steps = [
       ]),
   },
   {
-    name: 'rules: layers, headers, comments, citations, links, errors and their documentation, no paths of one machine',
+    name: 'project rules: layers, headers, comments, citations, links, error documentation, no machine-specific paths',
     run: () =>
       rules.length === 0
         ? { code: 1, output: 'no test file in "test/project"\n' }

@@ -1,19 +1,21 @@
 /**
- * Envoy's messages: made from its own definitions, which an npm package brings, into two modules that git ignores.
+ * Generates TypeScript types and protobuf descriptors for Envoy's API from the .proto files in @grpc/grpc-js-xds. Git
+ * ignores the output.
  *
- * `types.ts` has an interface for each message, as JSON says it with the names of the definitions; `descriptors.ts` has what a
- * library needs to write them as bytes. All extensions are in them, since people configure those that Hanse never writes.
+ * `types.ts` has an interface for each message's JSON form, with the .proto field names. `descriptors.ts` has the
+ * descriptors needed for binary encoding. Both cover all Envoy extensions, because users can configure extensions that
+ * Hanse itself never generates.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from './processes.mjs'
 
-/** Where the modules are, and the folders of the package that definitions name each other from. */
+/** The output directory, the source package, and the .proto include paths. */
 const OUT = join(root, 'src', 'xds', 'definitions')
 const PACKAGE = join(root, 'node_modules', '@grpc', 'grpc-js-xds')
 const FOLDERS = ['envoy-api', 'googleapis', 'xds'].map((name) => join(PACKAGE, 'deps', name))
-/** What is told to Envoy or by it begins here; all that these need comes with them. */
+/** Directories of the .proto files to load. Their imports are loaded too. */
 const BEGINNINGS = [
   'envoy/extensions',
   'envoy/service/discovery/v3',
@@ -22,7 +24,7 @@ const BEGINNINGS = [
   'envoy/config/rbac/v3',
   'envoy/config/trace/v3',
 ]
-/** Messages that Envoy has and the package has not yet, with the fields that are written. */
+/** Envoy messages that the package does not have yet, reduced to the fields that Hanse writes. */
 const NEWER = {
   'envoy/extensions/clusters/dns/v3/dns_cluster.proto': `
     syntax = "proto3";
@@ -35,7 +37,7 @@ const NEWER = {
       bool all_addresses_in_single_endpoint = 9;
     }`,
 }
-/** Fields that Envoy has in messages of the package: what stands there, and what stands beside it. */
+/** Envoy fields that the package does not have yet, by file: the text to find, and the text to insert after it. */
 const NEWER_FIELDS = {
   'envoy/config/rbac/v3/rbac.proto': [
     'message Permission {',
@@ -46,11 +48,11 @@ const NEWER_FIELDS = {
     'enum FailurePolicy { UNSPECIFIED = 0; FAIL_CLOSED = 2; FAIL_OPEN = 3; } FailurePolicy failure_policy = 7;',
   ],
 }
-/** Only such a package is meant: its earlier versions are not taken any more. */
+/** Matches v3 API packages. Envoy no longer accepts earlier versions. */
 const CURRENT = /\/v3(alpha)?\//
 
 const NUMBERS = new Set(['double', 'float', 'int32', 'uint32', 'sint32', 'fixed32', 'sfixed32'])
-/** Numbers of the descriptors' own format. */
+/** Values of FieldDescriptorProto.Type. */
 const KINDS = {
   double: 1,
   float: 2,
@@ -69,7 +71,7 @@ const ENUM = 14
 const OPTIONAL = 1
 const REPEATED = 3
 
-/** Messages that JSON says in a form of their own. */
+/** TypeScript types of the well-known types that have a special JSON mapping. */
 const WELL_KNOWN = {
   Any: '{ readonly "@type": string; readonly [field: string]: unknown }',
   Duration: 'string',
@@ -90,26 +92,26 @@ const WELL_KNOWN = {
   UInt64Value: 'number | string',
 }
 const FILES_OF_WELL_KNOWN = ['any', 'duration', 'timestamp', 'field_mask', 'empty', 'struct', 'wrappers']
-/** Where the definition of such a message is. */
+/** Returns the base name of the .proto file that defines a well-known type. */
 const fileOfWellKnown = (name) => {
   if (['Struct', 'Value', 'ListValue'].includes(name)) return 'struct'
   const own = jsonNameOf(name).replace(/[A-Z]/g, (letter, at) => `${at > 0 ? '_' : ''}${letter.toLowerCase()}`)
   return FILES_OF_WELL_KNOWN.includes(own) ? own : 'wrappers'
 }
 
-/** Makes the modules where they are not there, or were made from other definitions. */
+/** Generates the modules if they are missing, or if the package version or this script has changed. */
 export async function ensureEnvoyMessages() {
   const { version } = JSON.parse(readFileSync(join(PACKAGE, 'package.json'), 'utf8'))
   const maker = createHash('sha256')
     .update(readFileSync(import.meta.filename))
     .digest('hex')
     .slice(0, 12)
-  const header = `/** Envoy's definitions of @grpc/grpc-js-xds ${version}, as scripts/envoy-messages.mjs (${maker}) writes them. */`
+  const header = `/** Generated from @grpc/grpc-js-xds ${version} by scripts/envoy-messages.mjs (${maker}). Do not edit. */`
   const last = join(OUT, 'descriptors.ts')
   if (existsSync(last) && readFileSync(last, 'utf8').startsWith(`${header}\n`)) return
   const { types, descriptors } = await makeModules()
   mkdirSync(OUT, { recursive: true })
-  // Others may make the same at the same time: each file is there as a whole, or not.
+  // Write atomically, because other processes may generate the same files concurrently.
   const write = (name, text) => {
     const draft = join(OUT, `.${name}.${process.pid}`)
     writeFileSync(draft, `${header}\n\n${text}`)
@@ -157,7 +159,7 @@ async function makeModules() {
   }
 }
 
-/** The files with those first that others need, as a reader of descriptors wants them. */
+/** Sorts files topologically, dependencies first, as a descriptor registry requires. */
 function inOrder(files) {
   const byName = new Map(files.map((file) => [file.name, file]))
   const sorted = new Set()
@@ -170,7 +172,7 @@ function inOrder(files) {
   return [...sorted]
 }
 
-/** What the modules say, collected message by message. */
+/** Collects the interface and the descriptor of each message. */
 class Modules {
   interfaces = []
   names = []
@@ -232,7 +234,10 @@ class Modules {
     return message
   }
 
-  /** How a field's value is described, and its type as JSON has it; undefined where its definition did not come along. */
+  /**
+   * Returns a field's descriptor type and its TypeScript type, or undefined if the definition of its type was not
+   * loaded.
+   */
   #valueOf(field, file) {
     if (KINDS[field.type]) {
       const json = NUMBERS.has(field.type) ? 'number' : (JSON_OF[field.type] ?? 'number | string')

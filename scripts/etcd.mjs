@@ -1,21 +1,21 @@
 /**
- * An etcd for those who have none: the build of Debian or Ubuntu, or the one of conda-forge, unpacked into a folder of the
- * checkout that git ignores. Nothing of the system is changed, no service is started, and no rights are needed.
+ * Downloads etcd from Debian, Ubuntu or conda-forge and unpacks it into a git-ignored directory of the checkout. It
+ * needs no privileges, installs nothing system-wide and starts no service.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { capture, isInPath, root } from './processes.mjs'
 
-/** Where everything is kept once it is whole. */
+/** The final location. A download is moved here only when it is complete. */
 const FOLDER = join(root, '.hanse', 'etcd')
-const HINT = 'install etcd 3.4 or newer, so that it is in PATH'
+const HINT = 'install etcd 3.4 or newer in PATH'
 
-/** Those of one family take the same arguments; the first that is there is taken. */
+/** Package managers with the same command line, in order of preference. */
 const CONDA = ['micromamba', 'mamba', 'conda']
 
 /**
  * @param {(line: string) => void} say
- * @returns {Promise<{ path: string, problem?: string, hint: string }>} with what went wrong, if anything
+ * @returns {Promise<{ path: string, problem?: string, hint: string }>} `problem` is set on failure
  */
 export async function installEtcd(say) {
   const installed = () => ['usr/bin/etcd', 'bin/etcd'].map((path) => join(FOLDER, path)).find(existsSync)
@@ -26,7 +26,7 @@ export async function installEtcd(say) {
     ...(isInPath('apt-get') ? [{ from: 'the distribution', fetch: unpackDebian }] : []),
     ...(conda === undefined ? [] : [{ from: 'conda-forge', fetch: (folder) => createWithConda(conda, folder) }]),
   ]
-  let problem = 'neither apt-get nor conda is here to fetch it'
+  let problem = 'cannot download etcd: neither apt-get nor conda is installed'
   for (const { from, fetch } of ways) {
     say(`Fetching etcd from ${from}`)
     const partial = `${FOLDER}.partial`
@@ -40,7 +40,7 @@ export async function installEtcd(say) {
       if (path !== undefined) return { path, hint: HINT }
     }
     rmSync(partial, { recursive: true, force: true })
-    problem = `etcd of ${from} was not fetched (exit code ${result.code}): ${result.output.trim()}`
+    problem = `failed to download etcd from ${from} (exit code ${result.code}): ${result.output.trim()}`
   }
   return { path: '', problem, hint: HINT }
 }
@@ -48,7 +48,7 @@ export async function installEtcd(say) {
 async function unpackDebian(folder) {
   const download = () => capture('env', ['-C', folder, 'apt-get', 'download', 'etcd-server'])
   let result = await download()
-  // Package lists that are missing or old are the usual reason, and only root may renew them.
+  // The usual cause is missing or outdated package lists, which only root can update.
   if (result.code !== 0 && process.getuid?.() === 0) {
     await capture('apt-get', ['update'])
     result = await download()

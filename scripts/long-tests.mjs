@@ -1,7 +1,8 @@
 /**
- * Test files that `.ci/run` has no time for. `.ci/long` runs them, and so does a suite with `--all` or with the file's name.
+ * Test files that are too slow for `.ci/run`. They run in `.ci/long`, with a suite's `--all` flag, or when named
+ * explicitly.
  *
- * Each suite keeps the files that cover its main paths; these are the slow variations and failure scenarios.
+ * They cover slow variations and failure scenarios. The files that cover a suite's main paths always run.
  */
 
 export const LONG_TESTS = [

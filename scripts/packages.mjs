@@ -1,9 +1,10 @@
 /**
- * Packages: brings node_modules to what package-lock.json says, and does nothing (no network, no npm) when it is there.
+ * Installs the packages in package-lock.json if node_modules is out of date. Otherwise it uses neither npm nor the
+ * network.
  *
- * npm writes what it has installed to node_modules/.package-lock.json; that list is compared with the lock by version
- * and integrity. What is made of a package before anything runs is made here too. No package here needs its install script, so none is run. Optional packages (binaries for other
- * platforms) may be missing: whether a usable Node is among them is the question of node.sh.
+ * It compares the lock file with npm's record in node_modules/.package-lock.json by version and integrity, and then
+ * generates the Envoy types. Install scripts are disabled, because no package needs one. Optional packages (binaries
+ * for other platforms) may be missing; node.sh checks that a usable Node exists.
  */
 import { spawn } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
@@ -12,22 +13,23 @@ import { ensureEnvoyMessages } from './envoy-messages.mjs'
 import { root } from './processes.mjs'
 
 const MIN_NODE_MAJOR = 20
-/** How often a step that takes long says so where there is no terminal to draw in. */
+/** Interval between progress lines when stderr is not a terminal. */
 const PROGRESS_MS = 5_000
-/** npm's reason comes first, then a page about its options that helps no one. */
+/** npm prints the cause first, followed by a page of usage text. */
 const MAX_ERROR_LINES = 15
 const NETWORK_ERROR = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH|EHOSTUNREACH|ENOTCACHED)\b/
 
-/** Installs what is missing; a failure is told on stderr and ends the process with 1. */
+/** Installs missing packages. On failure, prints the error to stderr and exits with code 1. */
 export async function ensurePackages() {
   if (Number(process.versions.node.split('.')[0]) < MIN_NODE_MAJOR) {
     fail(`cannot run on Node ${process.versions.node}: ${MIN_NODE_MAJOR} or newer is needed`, 'install a newer Node')
   }
   const lock = readJson(join(root, 'package-lock.json'))
-  if (lock === undefined) fail('cannot read "package-lock.json": the checkout is not complete', 'clone it again')
+  if (lock === undefined)
+    fail('cannot read "package-lock.json": the checkout is incomplete', 'clone the repository again')
   const why = stalePackage(lock, readJson(join(root, 'node_modules', '.package-lock.json')), isThere)
   if (why === undefined) return await ensureEnvoyMessages()
-  say(`Installing packages (${why}; needs the network this once)`)
+  say(`Installing packages (${why}; this needs network access)`)
   const { code, errors, fetched, seconds } = await npmCi()
   if (code === 0) {
     say(`Packages installed in ${seconds} s (${fetched} fetched)`)
@@ -37,22 +39,22 @@ export async function ensurePackages() {
   if (NETWORK_ERROR.test(errors)) {
     fail(
       'cannot install packages: the package registry cannot be reached',
-      'check network, proxy and "npm config get registry", then run the same command again',
+      'check the network, the proxy settings and "npm config get registry", then run the command again',
     )
   }
-  fail(`cannot install packages: npm ended with ${code}`, 'run "npm ci --ignore-scripts" to see all that npm says')
+  fail(`cannot install packages: npm exited with code ${code}`, 'run "npm ci --ignore-scripts" to see the full output')
 }
 
 /**
- * The first reason why an installation does not fit the lock; undefined when it fits.
+ * Describes the first mismatch between the installed packages and the lock file. Returns undefined if they match.
  *
  * @param lock - package-lock.json
- * @param installed - node_modules/.package-lock.json, undefined when there is none
- * @param {(path: string) => boolean} onDisk - whether a package's folder is really there
+ * @param installed - node_modules/.package-lock.json, or undefined if it does not exist
+ * @param {(path: string) => boolean} onDisk - checks that a package's directory exists
  * @returns {string | undefined}
  */
 export function stalePackage(lock, installed, onDisk) {
-  if (installed?.packages === undefined) return 'none are there yet'
+  if (installed?.packages === undefined) return 'none are installed yet'
   for (const [path, wanted] of Object.entries(lock.packages)) {
     if (path === '') continue
     const found = installed.packages[path]
@@ -61,7 +63,7 @@ export function stalePackage(lock, installed, onDisk) {
       return `${nameOf(path)} is missing`
     }
     if (found.version !== wanted.version || found.integrity !== wanted.integrity) {
-      return `${nameOf(path)} ${found.version} is not the ${wanted.version} of the lock`
+      return `${nameOf(path)} ${found.version} is installed, but the lock file requires ${wanted.version}`
     }
     if (!onDisk(path)) return `${nameOf(path)} is missing`
   }
@@ -80,14 +82,14 @@ function readJson(file) {
   }
 }
 
-/** Runs `npm ci` with progress; npm's own error lines come back for the caller to show. */
+/** Runs `npm ci` with a progress display, and returns npm's error lines. */
 async function npmCi() {
   const args = ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=http']
-  // `npm install -g` of a repository builds it here, and tells all that it starts that it works for the whole machine.
+  // `npm install -g` from a git URL runs this script with npm's global mode set in the environment. Override it.
   args.push('--no-global', '--location=project')
   const npm = process.env.npm_execpath
-  // The npm that called us, on the node it runs on. `npm run` puts node_modules/.bin first in PATH, which holds a node
-  // that npm is about to delete.
+  // Reuse the npm and the Node that invoked this script. `npm run` puts node_modules/.bin first in PATH, and `npm ci`
+  // is about to delete the node binary there.
   const [program, first] = npm ? [process.env.npm_node_execpath ?? process.execPath, [npm]] : ['npm', []]
   const started = performance.now()
   const secondsNow = () => Math.round((performance.now() - started) / 1000)
@@ -125,7 +127,7 @@ const pathWithoutPackages = (path) =>
     .filter((folder) => folder !== join(root, 'node_modules', '.bin'))
     .join(delimiter)
 
-/** One line that is rewritten in a terminal, a new line now and then elsewhere. */
+/** Shows progress: one updating line on a terminal, periodic lines otherwise. Returns a function that stops it. */
 function showProgress(text) {
   const terminal = process.stderr.isTTY
   const show = () => process.stderr.write(terminal ? `\r\x1b[K${text()}` : `${text()}\n`)

@@ -1,9 +1,9 @@
 /**
- * What npm runs in a repository that it installs or packs: writes the release to `dist/`.
+ * npm's `prepare` script, which builds the release into `dist/` when the repository is installed or packed.
  *
- * `npm install -g URL` has npm install the repository's temporary clone for the whole machine, too, as a link that takes the
- * place of the package and of the pinned Node below it: both were gone with the clone. So the link becomes a folder again
- * before anything is unpacked there, and the package brings its Node along.
+ * For `npm install -g URL`, npm also installs its temporary clone globally, as a symlink in place of the package
+ * directory. The package and the pinned Node inside it would then be deleted with the clone. This script therefore
+ * replaces the symlink with a directory before npm unpacks into it, and copies Node into the package.
  */
 import { cpSync, mkdirSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -11,7 +11,7 @@ import { root, run } from './processes.mjs'
 
 const { npm_config_global: isGlobal, npm_config_global_prefix, npm_config_prefix } = process.env
 const prefix = npm_config_global_prefix ?? npm_config_prefix
-/** Whether npm made this clone for itself, and removes it at the end. */
+/** True if this is npm's temporary clone, which npm deletes afterwards. */
 const isTemporary = isGlobal === 'true' && prefix !== undefined && root.includes('_cacache')
 
 if (isTemporary) {
@@ -30,7 +30,7 @@ if (isTemporary && code === 0) {
 }
 process.exit(code)
 
-/** Where a link leads; undefined where there is none. */
+/** Returns the target of a symlink, or undefined if the path is not a symlink. */
 function targetOf(path) {
   try {
     return resolve(dirname(path), readlinkSync(path))

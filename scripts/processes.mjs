@@ -1,9 +1,9 @@
 /**
- * Processes: how the scripts of this folder start another program, hand signals on, and pass its exit code back.
+ * Child process support for the scripts: starts programs, forwards signals and returns exit codes.
  *
- * A Ctrl-C in a terminal reaches every process of the foreground group, and npm hands the same signal on once more. A
- * child that cleans up on the first signal and gives up on the second would never finish cleaning. So the child gets a
- * process group of its own, and the script is the only one that signals it: once for one key stroke.
+ * Ctrl-C signals every process in the terminal's foreground group, and npm forwards the same signal again. A child that
+ * cleans up on the first signal and aborts on the second would never finish its cleanup. The child therefore gets its
+ * own process group, and the script forwards one signal per keystroke.
  */
 import { spawn } from 'node:child_process'
 import { accessSync, closeSync, constants as modes, openSync } from 'node:fs'
@@ -11,19 +11,19 @@ import { constants } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The checkout these scripts belong to. */
+/** The root directory of the checkout. */
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
-/** The same signal within this time is the terminal and npm reporting one key stroke. */
+/** A repeated signal within this interval is a duplicate: the terminal and npm both deliver the same keystroke. */
 const SAME_KEYSTROKE_MS = 1_000
 const PARENT_CHECK_MS = 1_000
 const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP']
 
 /**
- * Runs a program in the pinned Node, in a process group of its own, and waits until it has ended.
+ * Runs a program with the pinned Node in its own process group, and waits for it to exit.
  *
- * @param {string[]} args - flags, file, arguments of the program
- * @returns {Promise<number>} exit code; 128 + signal number when a signal ended it
+ * @param {string[]} args - Node flags, the file, and its arguments
+ * @returns {Promise<number>} the exit code, or 128 + the signal number if a signal killed it
  */
 export function runPinnedNode(args) {
   return supervise(['--import', join(root, 'scripts', 'lifeline.mjs'), ...args], {
@@ -34,12 +34,12 @@ export function runPinnedNode(args) {
 }
 
 /**
- * The same for `node --test`, which stops at a signal without cleaning up: it stays in this process group, so that
- * whoever kills the group (`timeout`, a terminal that closes) takes every test process along.
+ * Like runPinnedNode(), but keeps the child in this process group. `node --test` does not clean up on a signal, so
+ * killing the group (`timeout`, a closing terminal) must reach every test process.
  *
  * @param {string[]} args
- * @param {{ env?: Record<string, string>, outputFile?: string }} [options] - `env`: beside that of this process;
- *   `outputFile`: takes what it writes, instead of this process's own output
+ * @param {{ env?: Record<string, string>, outputFile?: string }} [options] - `env` extends this process's environment;
+ *   `outputFile` receives the child's stdout and stderr
  */
 export function runPinnedNodeInGroup(args, { env = {}, outputFile = undefined } = {}) {
   const output = outputFile === undefined ? 'inherit' : openSync(outputFile, 'w', 0o600)
@@ -61,7 +61,7 @@ function supervise(args, options) {
       stopForwarding()
       reject(new Error(`cannot start "${program}": ${error.message}`))
     })
-    // 'exit' and not 'close': what the child started may still hold the pipe.
+    // Use 'exit', not 'close', because a grandchild may still hold the pipe open.
     child.once('exit', (code, signal) => {
       stopForwarding()
       lifeline?.destroy()
@@ -70,7 +70,9 @@ function supervise(args, options) {
   })
 }
 
-/** Hands each signal to the child once, however often it arrives within one key stroke; returns how to stop that. */
+/**
+ * Forwards signals to the child, dropping duplicates of the same keystroke. Returns a function that stops forwarding.
+ */
 function forwardSignals(child) {
   const lastMs = new Map()
   const forward = (signal) => {
@@ -88,7 +90,9 @@ function forwardSignals(child) {
   }
 }
 
-/** An npm that was killed with SIGKILL hands nothing on; that this script has another parent then is the sign of it. */
+/**
+ * Calls `act` when npm has exited. After SIGKILL, npm cannot forward a signal, so this polls for a changed parent PID.
+ */
 function whenNpmIsGone(act) {
   if (process.env.npm_lifecycle_event === undefined) return () => {}
   const npm = process.ppid
@@ -106,9 +110,10 @@ export function exitCode(code, signal) {
 }
 
 /**
- * Runs a program and gathers what it says, for steps whose output matters only when they fail.
+ * Runs a program and captures its output, for steps whose output matters only on failure.
  *
- * @returns {Promise<{ code: number, output: string }>} stdout and stderr as they came, at most `MAX_OUTPUT_CHARS`
+ * @returns {Promise<{ code: number, output: string }>} `output` is stdout and stderr interleaved, up to
+ *   `MAX_OUTPUT_CHARS`
  */
 export function capture(program, args) {
   return new Promise((resolve) => {
@@ -124,7 +129,7 @@ export function capture(program, args) {
   })
 }
 
-/** Runs a program whose output is for whoever runs this script. @returns {Promise<number>} its exit code */
+/** Runs a program with inherited stdout and stderr. @returns {Promise<number>} its exit code */
 export function run(program, args) {
   return new Promise((resolve) => {
     const child = spawn(program, args, { cwd: root, stdio: ['ignore', 'inherit', 'inherit'] })
@@ -136,7 +141,7 @@ export function run(program, args) {
   })
 }
 
-/** Whether a program is in one of the folders of PATH, or in one of `more`. */
+/** Checks whether an executable is in PATH or in one of the directories in `more`. */
 export function isInPath(program, more = []) {
   return [...(process.env.PATH ?? '').split(delimiter), ...more].some((folder) => {
     try {
@@ -148,5 +153,5 @@ export function isInPath(program, more = []) {
   })
 }
 
-/** More than a person reads of one failed step. */
+/** Limit on the captured output of one step. */
 const MAX_OUTPUT_CHARS = 1_000_000

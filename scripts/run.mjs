@@ -1,8 +1,8 @@
 /**
- * `npm start`: installs what is missing, then runs the hanse command with the arguments given (`up`, `up --check`).
+ * `npm start`: installs missing packages, then runs the hanse command with the given arguments (`up`, `up --check`).
  *
- * Plain JavaScript, so that any Node from 20 on can begin; the command itself runs on the pinned one. Ctrl-C goes to the
- * command once, and this script waits for it to clean up.
+ * This script is plain JavaScript, so that it starts on Node 20 or newer. The command itself runs on the pinned Node.
+ * The script forwards Ctrl-C once and waits for the command to clean up.
  */
 import { join } from 'node:path'
 import { buildUi } from './build-ui.mjs'
@@ -15,7 +15,7 @@ const args = process.argv.slice(2)
 await ensurePackages()
 if (args[0] === 'up') await buildUi()
 if (args[0] === 'up' && asksForServers(args) && !process.env.HANSE_ETCD && !isInPath('etcd')) {
-  // Where this fails the command itself says what is missing, and what to do.
+  // A failure is ignored here, because the command itself reports that etcd is missing and how to install it.
   const { path, problem } = await installEtcd((line) => process.stderr.write(`${line}\n`))
   if (problem === undefined) process.env.HANSE_ETCD = path
 }
@@ -30,7 +30,7 @@ if (
 }
 process.exit(await runPinnedNode([join(root, 'src', 'cli', 'main.ts'), ...args]))
 
-/** Whether there will be several servers in a datacenter, with etcd beside them. */
+/** Checks whether the arguments request more than one server per datacenter, which requires etcd. */
 function asksForServers(words) {
   const at = words.findIndex((word) => /^--?servers(=|$)/.test(word))
   if (at === -1) return false

@@ -1,9 +1,9 @@
 /**
- * Given to `node --test` in place of the test files that HANSE_TEST_FILES names, a JSON list of paths from the checkout's
- * root: they share one process, and so the work of loading what all of them import.
+ * Runs several test files in one process, so that their shared imports load only once. `node --test` runs this file,
+ * and HANSE_TEST_FILES lists the test files as a JSON array of paths relative to the checkout.
  *
- * Each file is a suite called like it, loaded when the one before has ended, so that its hooks and its working directory
- * are its own. A file that cannot be loaded is a suite that fails.
+ * Each file becomes a suite of the same name and is loaded after the previous one finishes, which isolates its hooks
+ * and working directory. A file that fails to load counts as a failed suite.
  */
 import { join } from 'node:path'
 import { suite } from 'node:test'
@@ -11,10 +11,10 @@ import { pathToFileURL } from 'node:url'
 import { root } from './processes.mjs'
 import { endProcessSoon } from './test-process-end.mjs'
 
-/** A test that waits for a fake clock or an unreferenced timer is the only thing that goes on: the process must not end. */
+/** Keeps the process alive while a test waits only for a fake clock or an unref'd timer. */
 const awake = setInterval(() => {}, 60_000)
 const files = JSON.parse(process.env.HANSE_TEST_FILES)
-// Processes that tests start are not meant.
+// Child processes of tests must not inherit the list.
 delete process.env.HANSE_TEST_FILES
 for (const file of files) {
   await suite(file, () => import(pathToFileURL(join(root, file)).href))

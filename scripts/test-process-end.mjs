@@ -1,23 +1,25 @@
 /**
- * Ends a process that runs tests when they are over, though something in it is left open. Loaded with `--import` into the
- * process of a test file; where several share one, test-folder.mjs says when they are over.
+ * Exits a test process after its tests finish, even if a test leaked an open handle. It is preloaded with `--import`.
+ * When several files share a process, test-folder.mjs triggers the exit.
  *
- * `--test-force-exit` does so too, but at once: what the process has still to tell of its tests is lost then, and they
- * are missing in the count.
+ * `--test-force-exit` exits immediately instead, which loses test results that have not been reported yet.
  */
 import { after } from 'node:test'
 import { isMainThread } from 'node:worker_threads'
 
 const TEST_FILE = /\.(?:test|suite)\.\w+$/
-/** A process that has nothing open ends by itself, long before. */
+/** Idle time before a forced exit. A process without open handles exits much earlier on its own. */
 const QUIET_MS = 3_000
-/** For one that is never quiet, because what it has left open goes on working. */
+/** Upper limit for a process that never becomes idle because a leaked handle keeps it busy. */
 const LONGEST_MS = 60_000
 const LOOK_MS = 250
-/** What a process that only waits may use between two looks, in microseconds of the processor. */
+/** A process counts as idle if it uses at most this much CPU time between two polls, in microseconds. */
 const IDLE_US = 5_000
 
-/** Ends the process once it has been quiet: on a busy machine it may take long to tell what is left to tell. */
+/**
+ * Exits once the process has been idle for a while. On a busy machine, reporting the remaining results can take a long
+ * time.
+ */
 export function endProcessSoon() {
   const begunMs = performance.now()
   let quietSinceMs = begunMs
@@ -37,7 +39,7 @@ function usageUs() {
   return user + system
 }
 
-/** Node takes a file for passed whose process ends with 0, also where tests of it have not run. */
+/** Fails the file if the process exits early. Node counts exit code 0 as a pass even if some tests did not run. */
 function failUnlessThrough() {
   const fail = () => {
     process.exitCode ||= 1
@@ -47,7 +49,7 @@ function failUnlessThrough() {
 }
 
 if (process.env.NODE_TEST_CONTEXT?.startsWith('child') && process.env.HANSE_TEST_FILES === undefined) {
-  // Threads and forks of a test load this file too, and may end as they like.
+  // Worker threads and forks of a test load this file too, and may exit at any time.
   if (isMainThread && TEST_FILE.test(process.argv[1] ?? '')) failUnlessThrough()
   after(endProcessSoon)
 }

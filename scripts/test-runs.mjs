@@ -1,9 +1,9 @@
 /**
- * Test runs: finds test files, runs them with `node --test` in the pinned Node, and adds up what came out.
+ * Test runner: finds test files, runs them with `node --test` on the pinned Node, and totals the results.
  *
- * Files of one folder may share a process, which saves most of the work of their start. What fails is run once more, each
- * file alone: one that passes then is counted as passed and named as flaky. Green means that all of it ran: a skipped test
- * is a failure, and so is a process that ended without telling of its tests.
+ * Files in one directory can share a process, which saves most of the startup cost. Each failed file is retried once in
+ * its own process; if it then passes, it counts as passed and is reported as flaky. A skipped test counts as a failure,
+ * and so does a process that exits without reporting its tests.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,20 +11,21 @@ import { dirname, join } from 'node:path'
 import { buildRelease } from './build.mjs'
 import { root, runPinnedNodeInGroup } from './processes.mjs'
 
-/** One test; one that hangs is told by name and run again. With HANSE_LONG=1 tests take hours. */
+/** Timeout per test. A hanging test is reported by name and retried. With HANSE_LONG=1, tests take hours. */
 const TEST_TIMEOUT_MS = process.env.HANSE_LONG === '1' ? 14_400_000 : 300_000
-/** Files that are run once more; where more have failed, chance is not the reason. */
+/** If more files than this fail, the cause is not flakiness, and none are retried. */
 const MAX_REPEATED_FILES = 40
 const SLOWEST_FILES = 20
 
-/** @typedef {{ passed: number, failed: number, ms: number }} Counts - `ms`: what its tests took */
+/** @typedef {{ passed: number, failed: number, ms: number }} Counts - `ms` is the total duration of the tests */
 /** @typedef {{ passed: number, failed: number, flaky: string[], broken: string[], times: [string, number][] }} Totals */
 
 /**
- * The test files in a folder of the checkout, sorted, as paths from its root.
+ * Lists the test files in a directory, sorted, as paths relative to the checkout.
  *
- * @param {string} folder - such as `src` or `test/compat`; one that is not there has none
- * @param {{ deep?: boolean, ending?: string }} [options] - `deep`: with all folders in it; `ending`: of the names
+ * @param {string} folder - such as `src` or `test/compat`; a missing directory yields no files
+ * @param {{ deep?: boolean, ending?: string }} [options] - `deep` includes subdirectories; `ending` is the file name
+ *   suffix
  */
 export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
   let entries
@@ -44,15 +45,15 @@ export function testFiles(folder, { deep = false, ending = '.test.ts' } = {}) {
 }
 
 /**
- * Runs test files, some of them in one process, and once more alone those that failed.
+ * Runs each group of test files in one process, then retries each failed file in its own process.
  *
  * @param {string[][]} groups - the files of each process
- * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string> }} options - how many processes at a time,
- *   whose output is shown as each ends where they are several; `envOf`: what no two of those that run together may share
+ * @param {{ concurrency: number, envOf?: (place: number) => Record<string, string> }} options - with a `concurrency`
+ *   above 1, a process's output is printed when it exits; `envOf` returns the environment for each concurrent slot
  * @returns {Promise<Totals>}
  */
 export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
-  // Tests with processes start them from the release: that is what users run, and it starts with half of the work.
+  // Tests start servers from the built release, because users run it and it starts twice as fast as the source.
   if (groups.flat().some((file) => file.startsWith('test/'))) process.env.HANSE_PROGRAM ??= await buildRelease()
   const folder = mkdtempSync(join(tmpdir(), 'hanse-test-'))
   try {
@@ -69,7 +70,7 @@ export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
     const failed = [...results].filter(([, counts]) => counts.failed > 0).map(([file]) => file)
     const flaky = []
     for (const file of failed.length > MAX_REPEATED_FILES ? [] : failed) {
-      process.stdout.write(`\nonce more, alone: ${file}\n`)
+      process.stdout.write(`\nretrying in its own process: ${file}\n`)
       const counts = (await runProcess([file], { folder, isQuiet: false, env: envOf(0) })).get(file)
       results.set(file, counts)
       if (counts.failed === 0) flaky.push(file)
@@ -80,7 +81,7 @@ export async function runTests(groups, { concurrency, envOf = () => ({}) }) {
   }
 }
 
-/** @returns {Promise<Map<string, Counts>>} for each of the files */
+/** @returns {Promise<Map<string, Counts>>} the counts for each file */
 async function runProcess(files, { folder, isQuiet, env }) {
   const run = mkdtempSync(join(folder, 'run-'))
   const totals = join(run, 'totals.jsonl')
@@ -102,9 +103,9 @@ async function runProcess(files, { folder, isQuiet, env }) {
 }
 
 /**
- * What became of each file of a process.
+ * Computes the counts for each file that ran in one process.
  *
- * @param {string} totals - what the totals reporter wrote; a process that was killed may have written half of its last line
+ * @param {string} totals - output of the totals reporter; the last line may be incomplete if the process was killed
  * @param {string[]} files
  * @param {number} code - exit code of the process
  * @returns {Map<string, Counts>}
@@ -123,7 +124,8 @@ export function countsOf(totals, files, code) {
     if (suite === undefined) counts[isPassed ? 'passed' : 'failed']++
     else if (files.length > 1) endOf(suite, isPassed)
   }
-  // Files that were not told of have not ended: all of them, or those after the one that the process ended with.
+  // A file without a suite result either ran alone, so the exit code decides, or did not finish before the process
+  // exited.
   for (const file of files) if (!results.has(file)) endOf(file, files.length === 1 && code === 0)
   return results
 }
@@ -141,7 +143,7 @@ function totalsOf(results, flaky) {
   }
 }
 
-/** The totals of two runs. @returns {Totals} */
+/** Combines the totals of two runs. @returns {Totals} */
 export function added(one, other) {
   return {
     passed: one.passed + other.passed,
@@ -153,11 +155,11 @@ export function added(one, other) {
 }
 
 /**
- * Prints which files were slow, flaky or failed, and the counts as the last line.
+ * Prints the slow, flaky and failed files, with the counts on the last line.
  *
  * @param {Totals} totals
- * @param {string} command - runs a file alone when its path is put behind
- * @returns {number} exit code: 1 when anything failed or nothing ran
+ * @param {string} command - the command prefix for running a single file
+ * @returns {number} the exit code: 1 if a test failed or no test ran
  */
 export function conclude({ passed, failed, flaky, broken, times }, command) {
   const say = (line) => process.stdout.write(`${line}\n`)
@@ -165,8 +167,8 @@ export function conclude({ passed, failed, flaky, broken, times }, command) {
   for (const [file, ms] of times.sort(([, one], [, other]) => other - one).slice(0, SLOWEST_FILES)) {
     say(`${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`)
   }
-  for (const file of flaky) say(`flaky, passed when run again: ${file}`)
-  for (const file of broken) say(`failed; alone: ${command} ${file}`)
+  for (const file of flaky) say(`flaky, passed on retry: ${file}`)
+  for (const file of broken) say(`failed; rerun with: ${command} ${file}`)
   if (passed + failed === 0) {
     say('No test ran: no test file was found')
     failed = 1

@@ -1,7 +1,9 @@
 /**
- * `npm test`: every test that needs nothing but this checkout. `npm test -- src/gossip` runs those under a path.
+ * `npm test`: runs all tests that need no external programs. `npm test -- src/gossip` runs only the tests under that
+ * path.
  *
- * Tests that start whole datacenters have a process for each file; those of one folder of `src/` share one.
+ * Each test file that starts whole datacenters gets its own process. Unit tests in the same directory of `src/` share a
+ * process.
  */
 import { ensurePackages } from './packages.mjs'
 import { byFolder, conclude, runTests, testFiles } from './test-runs.mjs'
@@ -12,7 +14,7 @@ await ensurePackages()
 const wanted = process.argv.slice(2).map((path) => path.replace(/^\.\//, '').replace(/\/$/, ''))
 const matches = (file) => wanted.length === 0 || wanted.some((path) => file === path || file.startsWith(`${path}/`))
 
-// The slowest come first, so that no process has to wait for another one at the end.
+// The slowest tests come first, so that the parallel processes finish at about the same time.
 const ofServers = ['test/e2e-local', 'test/servers', 'test/e2e-agent', 'test/simulation']
   .flatMap((folder) => testFiles(folder))
   .filter(matches)

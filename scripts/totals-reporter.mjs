@@ -1,11 +1,14 @@
 /**
- * Totals: a reporter for `node --test` that writes a line of JSON for each test that has ended, and for each file of several
- * that share a process (test-folder.mjs) after its tests.
+ * A `node --test` reporter that writes one JSON line per finished test. When files share a process (test-folder.mjs),
+ * it also writes a line for each file, after that file's tests.
  *
- * It runs beside the reporter that people read; test-runs.mjs reads the lines, so that no one parses text for people.
+ * It runs alongside the spec reporter, so that test-runs.mjs does not have to parse human-readable output.
  */
 
-/** @typedef {{ suite?: string, isPassed: boolean, ms: number }} Ended - `suite`: its tests have been told before; `ms`: 0 for a test within another */
+/**
+ * @typedef {{ suite?: string, isPassed: boolean, ms: number }} Ended - `suite` is set on the line that closes a file;
+ *   `ms` is 0 for nested tests
+ */
 
 export default async function* totals(events) {
   for await (const { type, data } of events) {

@@ -90,7 +90,7 @@ for (const { kind, suffix, ips } of [
     })
 
     test('the init container recognizes its rules when it runs again', () =>
-      assert.match(web.repeated, /prepared already/))
+      assert.match(web.repeated, /already initialized/))
 
     test('the kubelet and Prometheus reach Envoy at the primary IP', async () => {
       const [ip = ''] = ips(`2${suffix}`, 0)

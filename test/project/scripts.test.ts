@@ -67,11 +67,11 @@ test('stalePackage() is content with what the lock says, without packages of oth
 
 test('stalePackage() names what is missing, of another version or content, or gone from disk', () => {
   const with_ = (path: string, entry: LockedPackage): Lock => ({ packages: { ...installed.packages, [path]: entry } })
-  assert.equal(stalePackage(lock, undefined, there), 'none are there yet')
+  assert.equal(stalePackage(lock, undefined, there), 'none are installed yet')
   assert.equal(stalePackage(lock, { packages: {} }, there), 'a is missing')
   assert.match(
     stalePackage(lock, with_('node_modules/a', { version: '0.9.0' }), there) ?? '',
-    /a 0\.9\.0 is not the 1\.0\.0/,
+    /a 0\.9\.0 is installed, but the lock file requires 1\.0\.0/,
   )
   assert.ok(stalePackage(lock, with_('node_modules/a', { version: '1.0.0', integrity: 'sha512-x' }), there))
   assert.ok(stalePackage(lock, with_('node_modules/other-platform', { version: '0.1.0' }), there))
@@ -124,8 +124,8 @@ test('files of one folder share a process; what fails there and passes alone is 
   })
   const lines = run.stdout.trim().split('\n').slice(-3)
   assert.deepEqual(lines, [
-    `flaky, passed when run again: ${files[3]}`,
-    `failed; alone: npm test -- ${files[2]}`,
+    `flaky, passed on retry: ${files[3]}`,
+    `failed; rerun with: npm test -- ${files[2]}`,
     '4 passed, 1 failed',
   ])
   assert.equal(run.status, 1)
@@ -326,7 +326,7 @@ test('bin/hanse says on a platform without a pinned Node that the one of the sys
   assert.equal(status, 1)
   assert.match(
     stderr,
-    /the pinned Node is not on npm for Darwin arm64, so the system's has to be 24 or newer; Node found: 22\.0\.0/,
+    /the pinned Node is not available for Darwin arm64, so the system's Node must be 24 or newer; Node found: 22\.0\.0/,
   )
 })
 

@@ -67,7 +67,7 @@ test('nobody is asked where all is said', async () => {
 
 test('a token that may not read the agent leads to the usual port, and that is said', async () => {
   const ran = await bootstrap(['-sidecar-for', 'web'], { 'GET /v1/agent/self': { status: 403, body: 'no' } })
-  assert.match(ran.stderr, /agent:read.*8502 is taken/)
+  assert.match(ran.stderr, /agent:read.*Using port 8502/)
   assert.ok(ran.stdout.includes('"port_value": 8502'))
 })
 
@@ -75,7 +75,7 @@ test('TLS is spoken where only its port is open, with a CA or not at all', async
   const Ports = { Plaintext: -1, TLS: 8503 }
   const answers = { 'GET /v1/agent/self': { body: { ...SELF, xDS: { Ports } } } }
   const refused = await bootstrap(['-sidecar-for', 'web'], answers)
-  assert.match(refused.stderr, /^Start Envoy: the gRPC port speaks TLS, and no CA is given/)
+  assert.match(refused.stderr, /^Cannot start Envoy: the gRPC port uses TLS, but no CA certificate is configured/)
   const folder = mkdtempSync(join(tmpdir(), 'hanse-grpc-'))
   try {
     const ca = join(folder, 'ca.pem')
@@ -126,9 +126,9 @@ test('a gateway is registered with its addresses, and says where it is ready', a
 })
 
 for (const [words, problem] of [
-  [[], /one of -sidecar-for, -proxy-id and -gateway is needed/],
+  [[], /One of -sidecar-for, -proxy-id or -gateway is required/],
   [['-gateway=other'], /"other" is not mesh or ingress or terminating or api/],
-  [['-sidecar-for', 'web', '-register'], /-register needs -gateway/],
+  [['-sidecar-for', 'web', '-register'], /-register requires -gateway/],
   [['-sidecar-for', 'api'], /^No sidecar proxy registered for api/],
   [['-gateway=mesh'], /^No mesh-gateway is registered with this agent/],
   [['-sidecar-for', 'web', '-envoy-ready-bind-port', '1'], /must be used together/],
@@ -153,7 +153,7 @@ test('an Envoy that is not there, or too old, is named with the versions that wo
     writeFileSync(old, '#!/bin/sh\necho "envoy  version: 0123abc/1.20.7/Clean/RELEASE/BoringSSL"\n')
     chmodSync(old, 0o755)
     const refused = await run()
-    assert.match(refused.stderr, /it is Envoy 1\.20\.7; supported are .*1\.40\..*\nhint: .*-ignore-envoy-compatibility/)
+    assert.match(refused.stderr, /Envoy version 1\.20\.7 is not supported \(supported versions: .*1\.40\..*\nhint: .*-ignore-envoy-compatibility/)
     assert.deepEqual([missing.asked, refused.asked], [[], []])
   } finally {
     rmSync(folder, { recursive: true })
