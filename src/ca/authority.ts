@@ -1,12 +1,12 @@
 /**
- * What both kinds of datacenter do alike: keep the state of an authority, number certificates, and sign leafs for those
- * who may have them.
+ * CA logic shared by primary and secondary datacenters: the CA state, serial number allocation, and signing of leaf
+ * certificates.
  *
- * A value: every function takes a state and gives a new one with the effects that a driver has to carry out, in order,
- * each finished before the next. A private key is in the state as a handle that prints nothing, and as text only in the
- * `store` effect. Whether the asker may have the name is decided before (acl/), by `csrIdentity()`.
+ * Pure state machine: each function takes a state and returns a new state with effects, which a driver must run in
+ * order, one at a time. In the state a private key is an opaque handle that prints nothing; it appears as PEM only in
+ * the `store` effect. The client's ACL check for the identity from `csrIdentity()` happens beforehand (acl/).
  *
- * Source: docs/protocol/federation.md §9; refusals of ConnectCA.Sign in test/vectors/identities.json.
+ * Source: docs/protocol/federation.md §9; the errors of ConnectCA.Sign in test/vectors/identities.json.
  */
 import type { KeyObject } from 'node:crypto'
 import { HanseError, type Random } from '#base'
@@ -27,32 +27,32 @@ import { caError } from './errors.ts'
 import { parseSpiffeId, type SpiffeId, serverNames, trustDomainOf } from './names.ts'
 import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
 
-/** Most roots that are trusted at one time; each rotation adds one for twice the leaf TTL. */
+/** Maximum number of roots trusted at once. Each rotation adds one for twice the leaf TTL. */
 export const MAX_ROOTS = 8
-/** Serial numbers are reserved in the store by blocks, one server each, so that not every leaf is a write. */
+/** Each server reserves serial numbers in the store in blocks, so that signing a leaf rarely needs a write. */
 export const SERIAL_BLOCK = 256
 
-/** Longest name in the DNS, in characters (RFC 1035 §2.3.4). */
+/** Maximum length of a DNS name, in characters (RFC 1035 §2.3.4). */
 const MAX_DNS_NAME = 253
 const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 
-/** The time and the random numbers of a step. */
+/** The current time and the source of randomness for one step. */
 export interface Moment {
-  /** The wall time, because that is what certificates live by. */
+  /** Wall-clock time, because certificate validity is based on it. */
   readonly nowMs: number
   readonly random: Random
 }
 
-/** What signs leafs here: a root in the primary, an intermediate in a secondary. */
+/** The signer of leaves in this datacenter: the root in the primary, an intermediate in a secondary. */
 export interface SigningAuthority {
   readonly signer: Signer
-  /** What follows a leaf in its PEM text. */
+  /** The certificates that are appended to each leaf's PEM. */
   readonly chain: readonly string[]
   readonly rootId: string
   readonly trustDomain: string
 }
 
-/** The record of an authority that survives a restart. `keyPem` is a secret: only servers can read the record. */
+/** The persisted CA state. `keyPem` is a secret: only servers can read the record. */
 export interface StoredCA {
   readonly clusterId: string
   readonly configuration: CAConfiguration
@@ -65,13 +65,13 @@ export interface StoredCA {
         readonly chain: readonly string[]
       }
     | undefined
-  /** No serial number from here on has been used. */
+  /** The first serial number that has not been reserved. */
   readonly nextSerial: number
-  /** Maps the id of a root to when it stops being trusted, in milliseconds since 1970. */
+  /** The time at which each root stops being trusted, in Unix milliseconds, by root ID. */
   readonly pruneAtMs: Readonly<Record<string, number>>
 }
 
-/** The answer to a request, success or the error to give. */
+/** The result of a request: a value or an error. */
 export type Reply =
   | {
       readonly kind: 'reply'
@@ -81,47 +81,50 @@ export type Reply =
     }
   | { readonly kind: 'reply'; readonly requestId: number; readonly ok: false; readonly error: HanseError }
 
-/** What the driver has to do for an authority after a step. */
+/** A side effect that the driver must perform after a step. */
 export type CAEffect =
   | Reply
-  /** Durable before the next effect is carried out. */
+  /** Must be durable before the next effect runs. */
   | { readonly kind: 'store'; readonly record: StoredCA }
-  /** Answer with the input `key` or `key-failed`. */
+  /** The driver responds with the input `key` or `key-failed`. */
   | { readonly kind: 'make-key'; readonly key: KeyShape }
   | { readonly kind: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
-  /** Ask the primary (ConnectCA.SignIntermediate); answer with `intermediate` or `intermediate-refused`. */
+  /**
+   * The driver calls ConnectCA.SignIntermediate on the primary, and responds with `intermediate` or
+   * `intermediate-refused`.
+   */
   | { readonly kind: 'sign-intermediate'; readonly csr: string }
 
-/** The datacenter that an authority signs for. */
+/** The datacenter that a CA signs for. */
 export type AuthorityDatacenter = Pick<CACore, 'datacenter' | 'domain'>
 
-/** The part of the state that both kinds of datacenter share. */
+/** The state common to primary and secondary CAs. */
 export interface CACore {
   readonly datacenter: string
-  /** The DNS domain in which servers have their names. */
+  /** The DNS domain in the servers' names. */
   readonly domain: string
-  /** Empty until the CA of the federation is known. */
+  /** Empty until the federation's CA is known. */
   readonly clusterId: string
   readonly configuration: CheckedConfiguration
   readonly roots: readonly CARoot[]
   readonly pruneAtMs: Readonly<Record<string, number>>
   readonly authority: SigningAuthority | undefined
   readonly limit: RateLimit
-  /** The next serial number to use, from the block that is reserved for this server. */
+  /** The next serial number in this server's reserved block. */
   readonly nextSerial: number
-  /** The end of the block that is ours; this number is not part of it. */
+  /** The exclusive end of this server's block. */
   readonly reservedSerial: number
-  /** No serial number from here on has been given to any server. */
+  /** The first serial number that no server has reserved. */
   readonly storedSerial: number
 }
 
-/** The result of an input: the new state, and the effects to carry out in order. */
+/** The result of an input: the new state, and the effects to run in order. */
 export interface Step<S> {
   readonly state: S
   readonly effects: readonly CAEffect[]
 }
 
-/** Returns the state of an authority that has no roots yet. */
+/** Returns the state of a CA that has no roots yet. */
 export function newCore(
   { datacenter, domain }: AuthorityDatacenter,
   configuration: CheckedConfiguration,
@@ -143,9 +146,9 @@ export function newCore(
 }
 
 /**
- * The state as it is stored, by us or by another server; what is only ours (the block of serial numbers) stays.
+ * Loads the state that this or another server stored, keeping this server's block of serial numbers.
  *
- * @throws CA_BAD_STATE when certificate and key do not belong together any more
+ * @throws CA_BAD_STATE if the certificate and key do not match
  */
 export function restoreCore<S extends CACore>(state: S, stored: StoredCA, configuration: CheckedConfiguration): S {
   const { authority, clusterId, roots, pruneAtMs, nextSerial } = stored
@@ -164,7 +167,7 @@ export function restoreCore<S extends CACore>(state: S, stored: StoredCA, config
   return { ...state, clusterId, configuration, roots, pruneAtMs, authority: restored, limit, storedSerial: nextSerial }
 }
 
-/** What is stored of a state. Holds a private key. */
+/** Returns the record to persist. It contains a private key. */
 export function recordOf(state: CACore): StoredCA {
   const { authority, clusterId, configuration, roots, pruneAtMs, storedSerial } = state
   return {
@@ -183,20 +186,23 @@ export function recordOf(state: CACore): StoredCA {
 }
 
 /**
- * The store effect for a state. Serial numbers that it reserves are never given out again, also when nothing more is
- * stored.
+ * Returns the effect that stores a state. The serial numbers that it reserves are never reused, even if nothing else is
+ * stored afterwards.
  */
 export function storeEffect(state: CACore): CAEffect {
   return { kind: 'store', record: recordOf(state) }
 }
 
-/** A private key as text, in the form that peers write: a secret. */
+/** Encodes a private key as PEM, in the format that Consul uses. The result is a secret. */
 export function keyPem(key: KeyObject): string {
   const type = key.asymmetricKeyType === 'rsa' ? 'pkcs1' : 'sec1'
   return key.export({ type, format: 'pem' }).toString()
 }
 
-/** The next serial number; `stored` says whether a block had to be reserved, which must be durable before use. */
+/**
+ * Allocates a serial number. If a new block had to be reserved, `stored` has the effect that must be durable before the
+ * number is used.
+ */
 export function takeSerial<S extends CACore>(state: S): { state: S; serial: number; stored: readonly CAEffect[] } {
   const { nextSerial, reservedSerial, storedSerial } = state
   if (nextSerial < reservedSerial)
@@ -206,36 +212,37 @@ export function takeSerial<S extends CACore>(state: S): { state: S; serial: numb
   return { state: reserved, serial: storedSerial, stored: [storeEffect(reserved)] }
 }
 
-/** Who a request is for; `request` has proven that it holds its key. */
+/** The identity that a CSR requests. The CSR's signature has been verified. */
 export interface CsrIdentity {
   readonly id: Exclude<SpiffeId, { kind: 'authority' }>
   readonly request: CertificateRequest
 }
 
 /**
- * The identity that a leaf's CSR asks for, to be authorized before it is signed.
+ * Returns the identity in a leaf CSR, which must be authorized before signing.
  *
- * @throws X509_NO_PEM_DATA, X509_BAD_REQUEST, CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID, CA_CSR_KIND, CA_CSR_NAMES, CA_CSR_AUTHORITY
+ * @throws X509_NO_PEM_DATA, X509_BAD_REQUEST, CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID, CA_CSR_KIND, CA_CSR_NAMES,
+ *   CA_CSR_AUTHORITY
  */
 export function csrIdentity(csr: string): CsrIdentity {
   const request = parseCertificateRequest(csr)
   const { uris, dnsNames, ipAddresses, otherNames, authority } = request
   const [uri, ...more] = uris
   if (uri === undefined) throw caError('CA_CSR_KIND', {})
-  if (more.length > 0) throw caError('CA_CSR_NAMES', { reason: `it asks for ${uris.length} URIs` })
+  if (more.length > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${uris.length} URIs` })
   const id = parseSpiffeId(uri)
   if (id.kind === 'authority') throw caError('CA_CSR_KIND', {})
-  // An agent shows its certificate to those who call its HTTPS port as well, and a server at its gRPC port.
+  // Agents and servers may have additional SANs, because they also serve this certificate on their HTTPS or gRPC port.
   const isCalled = id.kind === 'agent' || id.kind === 'server'
   const others = otherNames + (isCalled ? 0 : dnsNames.length + ipAddresses.length)
-  if (others > 0) throw caError('CA_CSR_NAMES', { reason: `it asks for ${others} other names` })
-  if (authority) throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a leaf, not for a certificate authority' })
+  if (others > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${others} other names` })
+  if (authority) throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a leaf certificate, not a CA certificate' })
   return { id, request }
 }
 
 /**
- * A DNS name that an agent may have in its certificate beside its URI: none by which a server is known, as
- * `server.<datacenter>.<domain>`, and no wildcard that may stand for one.
+ * Checks a DNS SAN in an agent's certificate. It must not be a server name such as `server.<datacenter>.<domain>`, or a
+ * wildcard that could match one.
  */
 function checkAgentName(name: string, domain: string): void {
   const lower = name.toLowerCase()
@@ -243,25 +250,26 @@ function checkAgentName(name: string, domain: string): void {
   const wildcard = labels[0] === '*'
   const isName = (wildcard ? labels.slice(1) : labels).every((label) => DNS_LABEL.test(label))
   if (!isName || name.length > MAX_DNS_NAME) {
-    throw caError('CA_CSR_DNS_NAME', { name: name.slice(0, MAX_DNS_NAME), reason: 'it is no DNS name' })
+    throw caError('CA_CSR_DNS_NAME', { name: name.slice(0, MAX_DNS_NAME), reason: 'it is not a valid DNS name' })
   }
   if (lower.endsWith(`.${domain.toLowerCase()}`) && (wildcard || labels.includes('server'))) {
-    throw caError('CA_CSR_DNS_NAME', { name, reason: 'servers are known by it' })
+    throw caError('CA_CSR_DNS_NAME', { name, reason: 'it is reserved for servers' })
   }
 }
 
-/** A server gets the names by which servers of its datacenter are called, and no others. */
+/** A server's certificate may have only the standard server names of its datacenter. */
 function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datacenter, domain }: CACore): void {
   const own = serverNames(datacenter, domain)
   const foreign = [
     ...dnsNames.filter((name) => !own.dnsNames.includes(name)),
     ...ipAddresses.filter((address) => !own.ipAddresses.includes(address)),
   ]
-  if (foreign.length > 0) throw caError('CA_CSR_NAMES', { reason: `it asks for ${foreign.length} other names` })
+  if (foreign.length > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${foreign.length} other names` })
 }
 
 function checkOurs({ id }: CsrIdentity, trustDomain: string, datacenter: string, uri: string): void {
-  // An agent that asks for its first certificate does not know the trust domain: it gets ours, whatever it wrote.
+  // An agent that requests its first certificate does not know the trust domain yet, so the CSR's value is replaced
+  // with the real one.
   if (id.kind !== 'agent' && id.trustDomain !== trustDomain) {
     throw caError('CA_CSR_TRUST_DOMAIN', { asked: id.trustDomain, ours: trustDomain })
   }
@@ -276,13 +284,13 @@ export function replyOk(requestId: number, value: IssuedCert | string | true): C
   return { kind: 'reply', requestId, ok: true, value }
 }
 
-/** The reply for what was thrown; anything but our own errors is a bug and goes on up. */
+/** Converts a thrown error to a reply. Anything other than a HanseError is a bug and is rethrown. */
 export function replyError(requestId: number, error: unknown): CAEffect {
   if (error instanceof HanseError) return { kind: 'reply', requestId, ok: false, error }
   throw error
 }
 
-/** Signs a leaf for this datacenter, or replies with the reason why not. */
+/** Signs a leaf for this datacenter, or replies with an error. */
 export function signLeaf<S extends CACore>(state: S, requestId: number, csr: string, nowMs: number): Step<S> {
   const { authority, datacenter } = state
   const { limit, allowed } = takeToken(state.limit, nowMs)
@@ -304,7 +312,7 @@ export function signLeaf<S extends CACore>(state: S, requestId: number, csr: str
   }
 }
 
-/** Takes a new configuration into force. A private key that was given with it is not kept as text. */
+/** Applies a new configuration. A private key supplied with it is not retained as text. */
 export function withConfiguration<S extends CACore>(state: S, configuration: CheckedConfiguration, nowMs: number): S {
   const { csrMaxPerSecond } = configuration.settings
   const limit = csrMaxPerSecond === state.limit.perSecond ? state.limit : rateLimit(csrMaxPerSecond, nowMs)
@@ -316,7 +324,7 @@ export function sameKey(a: CASettings, b: CASettings): boolean {
   return a.key.type === b.key.type && a.key.bits === b.key.bits
 }
 
-/** Rows as others get them: the answer of ConnectCA.Roots without its query facts. */
+/** Returns the ConnectCA.Roots response without its query metadata. */
 export function rootsAnswer(
   core: Pick<CACore, 'clusterId' | 'roots'>,
 ): Pick<IndexedCARoots, 'ActiveRootID' | 'TrustDomain' | 'Roots'> {
@@ -327,12 +335,12 @@ export function rootsAnswer(
   }
 }
 
-/** The row, marked as rotated out if it was the active one. */
+/** Marks a root as rotated out if it was active. */
 export function rotatedOut(row: CARoot, at: string): CARoot {
   return row.Active ? CARootSchema.of({ ...row, Active: false, RotatedOutAt: at }) : row
 }
 
-/** A text that is the same for equal records. Serial numbers of roots that others have made are too large for JSON's numbers. */
+/** Serializes records for comparison. Serial numbers of externally created roots can be too large for JSON numbers. */
 export function comparable(records: StoredCA | StoredCA['roots']): string {
   return JSON.stringify(records, (_, value) => (typeof value === 'bigint' ? String(value) : value))
 }

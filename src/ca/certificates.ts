@@ -1,9 +1,8 @@
 /**
- * Which certificates the mesh has and how long they live: roots, cross-signed roots, intermediates, leafs, and the rows
- * that tell others about roots.
+ * Issues the mesh's certificates (roots, cross-signed roots, intermediates and leaves), and builds the CARoot records
+ * that publish roots.
  *
- * Everything but a root begins a minute in the past, so that a machine whose clock is a little behind takes it at once.
- * Nothing outlives what signed it.
+ * Every certificate except a root is backdated by a minute to tolerate clock skew. No certificate outlives its issuer.
  *
  * Source: docs/protocol/federation.md §9; test/vectors/identities.json.
  */
@@ -27,33 +26,33 @@ import { formatSpiffeId, type SpiffeId, trustDomainOf } from './names.ts'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
-/** How long those who know only the old root can verify what the new one signs. */
+/** How long peers that trust only the old root can verify certificates from the new root. */
 export const CROSS_SIGNED_TTL_MS = 7 * DAY_MS
 const ROOT_NAME = 'Consul CA Primary Cert'
 
-/** Bytes as lower-case hex with colons, as ids of roots and keys are written. */
+/** Formats bytes as colon-separated lower-case hex, the format of root and key IDs. */
 export function colonHex(bytes: Uint8Array): string {
   return Buffer.from(bytes)
     .toString('hex')
     .replace(/..(?=.)/g, '$&:')
 }
 
-/** A certificate's id: SHA-1 of it. */
+/** Returns a certificate's ID: its SHA-1 fingerprint. */
 export function certificateId(certificate: X509Certificate): string {
   return colonHex(createHash('sha1').update(certificate.raw).digest())
 }
 
-/** The identifier of a certificate's key, as what it signs repeats it. */
+/** Returns a certificate's subject key identifier. */
 export function keyIdOf(certificate: X509Certificate): string {
   return colonHex(certificateNames(certificate.raw).subjectKeyId ?? meshKeyIdentifier(certificate.publicKey))
 }
 
-/** The identifier of the key that signed a certificate; empty where it does not say. */
+/** Returns a certificate's authority key identifier; empty if it has none. */
 export function authorityKeyIdOf(certificate: X509Certificate): string {
   return colonHex(certificateNames(certificate.raw).authorityKeyId ?? Buffer.alloc(0))
 }
 
-/** Whether a certificate was signed with the key and under the name of a CA certificate. */
+/** Whether a certificate has this CA as its issuer and was signed with the CA's key. */
 export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   try {
     return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
@@ -62,7 +61,7 @@ export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate
   }
 }
 
-/** Seconds precision, as certificates have it. */
+/** Formats a time with second precision, as in certificates. */
 export function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 }
@@ -74,7 +73,7 @@ function backdated(signer: Signer, nowMs: number, ttlMs: number): { notBeforeMs:
 
 export interface NewRoot {
   readonly clusterId: string
-  /** A short random text that makes the name of each root different. */
+  /** A short random string that makes each root's name unique. */
   readonly nameId: string
   readonly serial: number
   readonly publicKey: KeyObject
@@ -83,7 +82,7 @@ export interface NewRoot {
   readonly ttlMs: number
 }
 
-/** A self-signed root as PEM. Unlike all others it begins now, not a minute ago. */
+/** Creates a self-signed root as PEM. Unlike other certificates, it is not backdated. */
 export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, nowMs, ttlMs }: NewRoot): string {
   return issueSelfSigned(
     {
@@ -100,7 +99,10 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
   )
 }
 
-/** The new root's name and key, signed by the old root: those who know only the old one can follow. */
+/**
+ * Cross-signs the new root's name and key with the old root, so that peers that trust only the old root can verify new
+ * leaves.
+ */
 export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, nowMs: number): string {
   const root = new X509Certificate(newRootPem)
   const { subject, subjectKeyId } = certificateNames(root.raw)
@@ -108,7 +110,7 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
     {
       serial: BigInt(serial),
       subject,
-      // Peers find the issuer of a leaf by this identifier, and an operator's root has its own.
+      // Peers find a leaf's issuer by this identifier, and an operator-supplied root has its own.
       keyId: subjectKeyId,
       publicKey: root.publicKey,
       ...backdated(oldRoot, nowMs, CROSS_SIGNED_TTL_MS),
@@ -120,7 +122,7 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
   )
 }
 
-/** A secondary's intermediate: it may sign leafs and nothing else. */
+/** Issues a secondary's intermediate, which may sign only leaves. */
 export function makeIntermediate(
   request: CertificateRequest,
   root: Signer,
@@ -142,7 +144,7 @@ export function makeIntermediate(
   )
 }
 
-/** A leaf, as the answer of ConnectCA.Sign; `chain` follows it in its PEM text. */
+/** Issues a leaf as a ConnectCA.Sign response. `chain` is appended to its PEM. */
 export function makeLeaf(
   request: CertificateRequest,
   id: SpiffeId,
@@ -167,7 +169,8 @@ export function makeLeaf(
     ...identityFields(id, uri),
     ValidAfter: timeText(dates.notBeforeMs),
     ValidBefore: timeText(dates.notAfterMs),
-    // Client agents take up a certificate only when its index is above that of their last one, whichever server signed it.
+    // Client agents accept a certificate only if its index is higher than their previous one's, whichever server signed
+    // it.
     CreateIndex: nowMs,
     ModifyIndex: nowMs,
   })
@@ -180,7 +183,7 @@ function identityFields(id: SpiffeId, uri: string): Partial<IssuedCert> {
   return { Kind: id.kind, KindURI: uri }
 }
 
-/** The row that tells others about a root. */
+/** Builds the CARoot record that publishes a root. */
 export function rootRow(pem: string, clusterId: string, intermediates: readonly string[]): CARoot {
   const certificate = new X509Certificate(pem)
   const { notBeforeMs, notAfterMs } = certificateFacts(certificate)
@@ -189,7 +192,8 @@ export function rootRow(pem: string, clusterId: string, intermediates: readonly 
   return CARoot.of({
     ID: certificateId(certificate),
     Name: ROOT_NAME,
-    // A root of the operator's own may have more than 64 bits; they are cut, the field is for people.
+    // The serial number of an operator-supplied root may exceed 64 bits. It is truncated, since the field is
+    // informational.
     SerialNumber: serial <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(serial) : BigInt.asUintN(64, serial),
     SigningKeyID: keyIdOf(certificate),
     ExternalTrustDomain: clusterId,

@@ -1,9 +1,9 @@
 /**
- * The certificate authority's configuration: what operators write (`connect ca set-config`, `ca_config`), checked once
- * and turned into values with units.
+ * Validates the CA configuration that operators write (`connect ca set-config`, `ca_config`) and converts it to typed
+ * settings.
  *
- * Keys are accepted in the API's spelling and in that of configuration files (`LeafCertTTL`, `leaf_cert_ttl`). A private
- * key that is given here goes into the settings and nowhere else: the configuration that is kept and shown has none.
+ * Keys may use the API spelling or the configuration file spelling (`LeafCertTTL`, `leaf_cert_ttl`). A supplied private
+ * key goes only into the settings: it is removed from the configuration that is stored and shown.
  *
  * Source: test/vectors/identities.json; the public reference of the built-in CA provider.
  */
@@ -14,9 +14,9 @@ import { caError } from './errors.ts'
 export const PROVIDER = 'consul'
 const HOUR_MS = 3_600_000
 const NS_PER_MS = 1e6
-/** Shortest life of a leaf: renewal and rotation must have time. */
+/** Minimum leaf TTL, which leaves time for renewal and rotation. */
 export const MIN_LEAF_TTL_MS = HOUR_MS
-/** An intermediate is renewed at half of its life, and leafs must not outlive it. */
+/** An intermediate is renewed halfway through its lifetime, and leaves must not outlive it. */
 const INTERMEDIATE_PER_LEAF = 3
 /** X.509 dates end in the year 9999; nobody needs more than 100 years. */
 const MAX_TTL_MS = 100 * 8760 * HOUR_MS
@@ -35,20 +35,20 @@ export interface CASettings {
   readonly intermediateTtlMs: number
   readonly rootTtlMs: number
   readonly key: KeyShape
-  /** Leafs signed per second at most; 0: no limit. */
+  /** Maximum number of leaves signed per second; 0 means no limit. */
   readonly csrMaxPerSecond: number
   readonly forceWithoutCrossSigning: boolean
-  /** A root of the operator's own, or only a key to make one with. The key is a secret. */
+  /** An operator-supplied root, or only a key to create one with. The key is a secret. */
   readonly given: { readonly rootPem: string; readonly keyPem: string } | undefined
 }
 
 export interface CheckedConfiguration {
   readonly settings: CASettings
-  /** What is kept and shown: with the TTLs in force, without a private key. */
+  /** The configuration to store and show: with the effective TTLs, without a private key. */
   readonly shown: CAConfiguration
 }
 
-/** What a federation begins with. */
+/** The initial configuration of a federation. */
 export const DEFAULT_CONFIGURATION: CAConfiguration = CAConfiguration.of({ Provider: PROVIDER, Config: DEFAULT_TTLS })
 
 const KEYS = [
@@ -103,12 +103,12 @@ function numberOf(values: Values, key: Key, fallback: number): number {
 
 const GO_UNITS: ReadonlySet<string> = new Set(['ns', 'us', 'µs', 'μs', 'ms', 's', 'm', 'h'])
 
-/** Go's decoder words what is wrong with a duration in three ways; clients show the text. */
+/** Reproduces Go's three error messages for an invalid duration, which clients display. */
 function durationProblem(text: string): string {
   const number = /^[+-]?(?:\d+\.?\d*|\.\d+)$/
   if (number.test(text)) return `time: missing unit in duration ${JSON.stringify(text)}`
   const unit = /^[+-]?(?:\d+\.?\d*|\.\d+)([^\d.]+)/.exec(text)?.[1]
-  // A known unit is not what is wrong: the duration is longer than 64 bits of nanoseconds.
+  // If the unit is valid, the problem is that the duration overflows 64 bits of nanoseconds.
   if (unit !== undefined && !GO_UNITS.has(unit))
     return `time: unknown unit ${JSON.stringify(unit)} in duration ${JSON.stringify(text)}`
   return `time: invalid duration ${JSON.stringify(text)}`
@@ -162,7 +162,7 @@ function givenOf(values: Values): CASettings['given'] {
 }
 
 /**
- * Checks a configuration as it came from an operator, a file or another datacenter.
+ * Validates a configuration from an operator, a file or another datacenter.
  *
  * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
  */

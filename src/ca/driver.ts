@@ -1,13 +1,14 @@
 /**
- * Drives a datacenter's certificate authority: hands it time, keys and what the primary answers, keeps its records in the
- * tables, and gives out what it signs.
+ * Runs a datacenter's CA state machine: supplies time, keys and the primary's responses, persists its state, and
+ * returns the signed certificates.
  *
- * The authority itself is a value (primary.ts, secondary.ts); here its effects are carried out one after another, each
- * finished before the next, so that nothing is answered that is not durable.
+ * The CA itself is pure (primary.ts, secondary.ts). The driver runs its effects one at a time, so that no response is
+ * sent before the state behind it is durable.
  *
- * Every server of the datacenter has one, over the same records: each signs, each takes a configuration. Work that no
- * request begins (the first root, renewal, forgetting) is the leader's, see lead(). What another server stored is taken up
- * before the next step; a step whose record was overtaken is done again on top of the other's.
+ * Every server in the datacenter runs a driver on the same stored records, and each can sign and accept configuration
+ * changes. Background work (creating the first root, renewal, pruning) runs only on the leader; see lead(). Changes
+ * from other servers are loaded before each step. Writes use optimistic concurrency: after a conflict the step is
+ * repeated on the newer state.
  */
 
 import { generateKeyPair, type KeyObject } from 'node:crypto'
@@ -37,20 +38,20 @@ import {
 } from './primary.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
 
-/** Requests that wait for the authority; further ones are refused. */
+/** Maximum number of queued requests. Further requests are rejected. */
 export const MAX_WAITING = 4_096
-/** Times are of the wall clock, which may be set back: what is due is looked at anew this often. */
+/** Deadlines use the wall clock, which can jump, so they are rechecked at least this often. */
 const MAX_TICK_MS = 300_000
-/** What is due is tried again after this where the store did not take it. */
+/** Delay before retrying scheduled work after a failed write. */
 const FAILED_PAUSE_MS = 10_000
-/** How often one step is repeated because another server has stored its own first. */
+/** Maximum number of attempts for a step that keeps conflicting with other servers' writes. */
 const MAX_OVERTAKEN = 32
-/** A rotation of the primary's roots has to reach us soon after the way there is open again. */
+/** A root rotation in the primary must reach this datacenter soon after connectivity returns. */
 const ROOTS_RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 
-/** What a secondary asks its primary. */
+/** The calls that a secondary makes to the primary datacenter's CA. */
 export interface PrimaryAuthority {
-  /** ConnectCA.Roots; waits until the index is above `minIndex`. */
+  /** ConnectCA.Roots, as a blocking query until the index exceeds `minIndex`. */
   roots(minIndex: number, signal: AbortSignal): Promise<IndexedCARoots>
   /** ConnectCA.SignIntermediate. */
   signIntermediate(csr: string): Promise<string>
@@ -58,13 +59,13 @@ export interface PrimaryAuthority {
 
 export interface CADriverDependencies {
   readonly state: State
-  /** What a federation begins with; later what is stored counts. */
+  /** The initial configuration of a federation. Afterwards the stored configuration applies. */
   readonly configuration?: CAConfiguration
-  /** Names the trust domain of a new federation; a random one where it is empty. */
+  /** Determines the trust domain of a new federation; random if empty. */
   readonly clusterId?: string
-  /** False where no secondary datacenter can join. */
+  /** False if no secondary datacenter can join. */
   readonly isFederated?: boolean
-  /** The way to the primary's authority; it is absent in the primary. */
+  /** A client for the primary's CA; absent in the primary datacenter. */
   readonly primary?: PrimaryAuthority
   readonly clock: Clock
   readonly random: Random
@@ -88,8 +89,8 @@ function makeKey({ type, bits }: KeyShape): Promise<KeyObject> {
 
 const CURVES: Readonly<Record<number, string>> = { 224: 'secp224r1', 256: 'P-256', 384: 'P-384', 521: 'P-521' }
 
-/** Thrown inside a step whose record another server was quicker to write. */
-const OVERTAKEN = new Error('another server was first')
+/** Thrown inside a step when another server has modified the record first. */
+const OVERTAKEN = new Error('another server modified the CA state first')
 const NOTHING_STORED = ''
 
 function storedIn(tx: ReadTx): StoredCA | undefined {
@@ -112,7 +113,7 @@ function textOf(stored: StoredCA | undefined): string {
   return stored === undefined ? NOTHING_STORED : comparable(stored)
 }
 
-/** The certificate authority of this server, as the rest of Hanse uses it. */
+/** This server's CA, as the rest of Hanse uses it. */
 export class CADriver {
   readonly #dependencies: CADriverDependencies
   readonly #waiting = new Map<number, PromiseWithResolvers<EffectResult>>()
@@ -122,11 +123,11 @@ export class CADriver {
   #nextRequest = 1
   #timer: Timer | undefined
   #leading = false
-  /** The records as they were last read or written, and the watch that tells of a change. */
+  /** The records as last read or written, and the watch that signals a change. */
   #known: { readonly text: string; readonly watch: Watch | undefined } = { text: NOTHING_STORED, watch: undefined }
   #cancelWatch: () => void = () => {}
   #cancelRestores: () => void = () => {}
-  /** Ends the wait for the primary's roots, so that they are compared with ours at once. */
+  /** Aborts the blocking query for the primary's roots, so that they are compared with the local ones immediately. */
   #askAnew = new AbortController()
 
   /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
@@ -138,18 +139,23 @@ export class CADriver {
       : newPrimaryCA(place, now, dependencies.configuration, dependencies.isFederated)
   }
 
-  /** Takes up what the tables hold, and follows what other servers write there. @throws CA_BAD_STATE */
+  /**
+   * Loads the stored state and watches for other servers' changes.
+   *
+   * @throws CA_BAD_STATE
+   */
   async start(): Promise<void> {
     await this.#enqueue(() => this.#step())
     this.#follow()
-    const askAnew = () => this.#askAnew.abort(new Error('our roots were restored'))
+    const askAnew = () => this.#askAnew.abort(new Error('the local roots were restored from a snapshot'))
     this.#cancelRestores = this.#dependencies.state.onRestored(askAnew)
   }
 
   /**
-   * Does what only one server does, until the returned function is called. In the primary there is an authority when it resolves.
+   * Runs the leader's tasks until the returned function is called. In the primary, the CA is initialized by the time
+   * this resolves.
    *
-   * @throws CA_BAD_STATE, what the store throws
+   * @throws CA_BAD_STATE, or the store's error
    */
   async lead(): Promise<() => void> {
     const lead = new AbortController()
@@ -163,7 +169,7 @@ export class CADriver {
     return () => {
       this.#leading = false
       this.#timer?.cancel()
-      lead.abort(new Error('another server leads'))
+      lead.abort(new Error('this server is no longer the leader'))
       if (this.#ca.kind === 'secondary') this.#enqueue(() => this.#step({ kind: 'follow' })).catch(() => undefined)
     }
   }
@@ -183,14 +189,18 @@ export class CADriver {
     return this.#ca
   }
 
-  /** Signs a leaf of this datacenter. The caller has checked that the asker may have its name. */
+  /** Signs a leaf for this datacenter. The calling code must have authorized the client for the CSR's identity. */
   async sign(csr: string): Promise<IssuedCert> {
     const answer = await this.#request({ kind: 'sign-leaf', csr })
     if (typeof answer !== 'object') throw caError('CA_NOT_READY', {})
     return answer
   }
 
-  /** Signs the intermediate of another datacenter; only the primary does. @returns PEM */
+  /**
+   * Signs a secondary datacenter's intermediate. Works only in the primary.
+   *
+   * @returns PEM
+   */
   async signIntermediate(csr: string): Promise<string> {
     const answer = await this.#request({ kind: 'sign-intermediate', csr })
     if (typeof answer !== 'string') throw caError('CA_NOT_READY', {})
@@ -211,7 +221,7 @@ export class CADriver {
     return waiting.promise
   }
 
-  /** Runs one task after another, each with all that follows from it. */
+  /** Runs tasks one at a time, each including all of its effects. */
   #enqueue(task: () => Promise<void>): Promise<void> {
     const done = this.#queue.then(task)
     this.#queue = done.catch((error: unknown) => {
@@ -222,8 +232,8 @@ export class CADriver {
   }
 
   /**
-   * @param first - the input, or a function that makes it from the records as they are when its turn comes; without it,
-   * these are only taken up
+   * @param first - the input, or a function that creates it from the current records when the step runs. If omitted,
+   *   the step only loads the records
    */
   async #step(first?: Input | (() => Input)): Promise<void> {
     const inputs: (Input | (() => Input) | undefined)[] = [first]
@@ -236,7 +246,7 @@ export class CADriver {
       }
       this.#schedule()
     } catch (error) {
-      // The key that was made for a new root is lost with this step.
+      // The key that was generated for a new root is lost with this step.
       if (this.#ca.kind === 'primary') this.#ca = withoutChange(this.#ca)
       this.#schedule(FAILED_PAUSE_MS)
       throw error
@@ -244,9 +254,9 @@ export class CADriver {
   }
 
   /**
-   * One step on top of what is stored, its record written.
+   * Runs one step on the latest stored state and writes its record, retrying on conflict.
    *
-   * @returns what is left to carry out
+   * @returns the effects that remain to be run
    */
   async #advanced(input: Input | (() => Input) | undefined): Promise<readonly CAEffect[]> {
     const adopted: CAEffect[] = []
@@ -267,7 +277,11 @@ export class CADriver {
     throw caError('CA_BUSY', {})
   }
 
-  /** Takes up what another server stored since. @returns what follows from it */
+  /**
+   * Loads changes that another server has stored.
+   *
+   * @returns the resulting effects
+   */
   #adopt(): readonly CAEffect[] {
     if (this.#known.watch?.fired === false) return []
     const { value: stored, watch } = this.#dependencies.state.read(storedIn)
@@ -278,16 +292,16 @@ export class CADriver {
   }
 
   /**
-   * Restoring a snapshot from before there was an authority takes it away. Those who trust it are not restored along with
-   * the store, so the leader puts it back.
+   * Restoring a snapshot from before the CA was initialized removes the CA. Clients still trust it, so the leader
+   * stores it again.
    */
   async #writeAgain(): Promise<void> {
     if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== NOTHING_STORED) return
-    this.#dependencies.log.warn('the certificate authority was not in what was restored, it is stored again')
+    this.#dependencies.log.warn('the restored snapshot has no CA: storing the current CA again')
     await this.#save(recordOf(this.#ca))
   }
 
-  /** Takes up what other servers store, also between requests: the leader may have to act on it. */
+  /** Watches for other servers' changes between requests too, because the leader may have to act on them. */
   #follow(): void {
     this.#cancelWatch = this.#dependencies.state.read(storedIn).watch.onFire(() => {
       if (this.#stop.signal.aborted) return
@@ -298,7 +312,7 @@ export class CADriver {
 
   #advance(input: Input): readonly CAEffect[] {
     const moment = { nowMs: this.#dependencies.clock.wallMs(), random: this.#dependencies.random }
-    // The inputs of both kinds differ only in what the other never gets: `roots` and the primary's answers.
+    // The casts are safe: the two input types differ only in inputs that the other kind of CA never receives.
     const step =
       this.#ca.kind === 'primary'
         ? stepPrimary(this.#ca, input as PrimaryInput, moment)
@@ -307,14 +321,14 @@ export class CADriver {
     return step.effects
   }
 
-  /** @returns the input that answers the effect, if it has one */
+  /** @returns the input that results from the effect, if any */
   async #carryOut(effect: CAEffect): Promise<Input | undefined> {
     switch (effect.kind) {
       case 'reply':
         this.#reply(effect.requestId, effect.ok ? undefined : effect.error, effect.ok ? effect.value : undefined)
         return undefined
       case 'store':
-        // Written as its step was made.
+        // Already written when its step ran.
         return undefined
       case 'log':
         this.#dependencies.log[effect.level](effect.text)
@@ -326,7 +340,7 @@ export class CADriver {
           return { kind: 'key-failed', reason: messageOf(error) }
         }
       case 'sign-intermediate':
-        // Not waited for: leafs are signed meanwhile by what there is.
+        // Not awaited: the current intermediate keeps signing leaves in the meantime.
         void this.#askForIntermediate(effect.csr)
         return undefined
     }
@@ -354,7 +368,7 @@ export class CADriver {
     return this.#dependencies.state.read(storedIn).value
   }
 
-  /** @throws OVERTAKEN when the records are no longer those that the step was made from */
+  /** @throws OVERTAKEN if the stored records have changed since the step read them */
   async #save({ clusterId, configuration, roots, authority, nextSerial, pruneAtMs }: StoredCA): Promise<void> {
     const { state } = this.#dependencies
     const signer = StoredAuthority.of({
@@ -374,7 +388,8 @@ export class CADriver {
       if (textOf(storedIn(tx)) !== this.#known.text) throw OVERTAKEN
       tx.putCaAuthority(signer)
       tx.putCaRoots(trusted)
-      // Roots of one snapshot may be stored again after another one: as in a restore, they pass for no earlier data without their key.
+      // Roots from one snapshot may be stored again after another was restored. As in a restore, roots without their
+      // key must not pass for the earlier data set.
       const dataSet = tx.dataSet()
       if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
       return textOf(storedIn(tx))
@@ -393,7 +408,7 @@ export class CADriver {
     })
   }
 
-  /** Keeps a secondary on the primary's roots. */
+  /** Watches the primary's roots from a secondary. */
   async #followRoots(primary: PrimaryAuthority, signal: AbortSignal): Promise<void> {
     const { log } = this.#dependencies
     const backoff = new Backoff(ROOTS_RETRY, this.#dependencies)
@@ -403,7 +418,7 @@ export class CADriver {
       const anew = this.#askAnew.signal
       try {
         const roots = await primary.roots(index, AbortSignal.any([signal, anew]))
-        // A primary that has no roots yet answers with none.
+        // A primary whose CA is not initialized yet returns no roots.
         if (roots.ActiveRootID !== '' && !signal.aborted) {
           await this.#enqueue(async () => (signal.aborted ? undefined : this.#step({ kind: 'roots', roots })))
         }
@@ -414,7 +429,7 @@ export class CADriver {
         index = 0
         if (anew.aborted) continue
         if (backoff.failures === 0 && !netError.is(error, 'REMOTE_DC_UNREACHABLE')) {
-          log.warn('the roots of the primary could not be read, trying again', { error: messageOf(error) })
+          log.warn('failed to read the roots of the primary datacenter, retrying', { error: messageOf(error) })
         }
         await backoff.pause(signal)
       }

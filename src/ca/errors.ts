@@ -1,6 +1,6 @@
 /**
- * What can go wrong around the certificate authority. Texts that Consul's clients match on are byte for byte the
- * recorded ones; no message holds a private key.
+ * Errors of the certificate authority. Messages that Consul's clients match on are byte for byte the recorded ones. No
+ * message contains a private key.
  */
 import { errorTable } from '#base'
 
@@ -16,13 +16,13 @@ export const caError = errorTable({
   CA_CSR_NAMES: {
     status: 500,
     message: ({ reason }: { reason: string }) =>
-      `cannot sign CSR: it must ask for exactly one name, a URI, but ${reason}`,
+      `cannot sign CSR: it must request exactly one name, a URI, but ${reason}`,
   },
   CA_CSR_DNS_NAME: {
     status: 500,
     message: ({ name, reason }: { name: string; reason: string }) =>
       `cannot sign CSR: an agent may not have the DNS name "${name}": ${reason}`,
-    hint: () => 'take it out of "auto_encrypt.dns_san" of the agent',
+    hint: () => 'remove it from "auto_encrypt.dns_san" in the configuration of the agent',
   },
   CA_CSR_TRUST_DOMAIN: {
     status: 500,
@@ -42,7 +42,7 @@ export const caError = errorTable({
   CA_CSR_AUTHORITY: {
     status: 500,
     message: ({ uri, wanted }: { uri: string; wanted: string }) =>
-      `cannot sign CSR for "${uri}": it must ask for ${wanted}`,
+      `cannot sign CSR for "${uri}": it must request ${wanted}`,
   },
   CA_RATE_LIMITED: {
     status: 429,
@@ -67,7 +67,7 @@ export const caError = errorTable({
   },
   CA_BUSY: {
     status: 500,
-    message: (_facts: None) => 'cannot change CA configuration: another change is not finished',
+    message: (_facts: None) => 'cannot change CA configuration: another change is in progress',
   },
   CA_TOO_MANY_ROOTS: {
     status: 500,
@@ -76,11 +76,12 @@ export const caError = errorTable({
   },
   CA_NO_KEY: {
     status: 500,
-    message: ({ reason }: { reason: string }) => `cannot make a private key for the CA: ${reason}`,
+    message: ({ reason }: { reason: string }) => `cannot generate a private key for the CA: ${reason}`,
   },
   CA_TOO_MANY_LEAFS: {
     status: 429,
-    message: ({ limit }: { limit: number }) => `cannot keep another leaf certificate: this agent keeps ${limit}`,
+    message: ({ limit }: { limit: number }) =>
+      `cannot cache another leaf certificate: this agent has reached its limit of ${limit}`,
   },
   CA_BAD_STATE: {
     status: 500,

@@ -1,38 +1,38 @@
 /**
- * When certificates end: every root, intermediate, leaf and the server's own, for status, metrics and people.
+ * Certificate expiry for status output and metrics: roots, intermediates, leaves and the server's own certificates.
  */
 import { type CARoot, certificateFacts, certificatesFromPem } from '#codec'
 import { colonHex, keyIdOf } from './certificates.ts'
 
-/** What a certificate is for, as status and metrics call it. */
+/** A certificate's role, as named in status output and metrics. */
 export type CertificateKind = 'root' | 'cross-signed root' | 'intermediate' | 'leaf' | 'server' | 'https' | 'grpc'
 
-/** When one certificate ends, and how urgent that is. */
+/** When one certificate expires, and how urgent that is. */
 export interface CertificateExpiry {
   readonly kind: CertificateKind
   /** The common name, or else the URI or DNS name. */
   readonly name: string
   readonly serial: string
-  /** Key identifier: what other certificates call it. */
+  /** The subject key identifier, by which other certificates refer to it. */
   readonly keyId: string
   readonly notBeforeMs: number
   readonly notAfterMs: number
   readonly remainingMs: number
-  /** `soon`: less than a tenth of its life is left; renewal should have come before. */
+  /** `soon`: less than a tenth of its lifetime remains, so it should already have been renewed. */
   readonly state: 'ok' | 'soon' | 'expired'
-  /** Whether anything depends on it: nothing does on a root that was replaced, nor on what was signed under it. */
+  /** Whether the certificate is in use. A replaced root and its intermediates are not. */
   readonly active: boolean
 }
 
 export interface ExpirySources {
   readonly roots: readonly Pick<CARoot, 'RootCert' | 'IntermediateCerts' | 'Active' | 'SigningKeyID'>[]
-  /** The leaf certificates as PEM texts; of a chain only the first certificate counts. */
+  /** The leaf certificates as PEM. Only the first certificate of each chain is used. */
   readonly leafs?: readonly string[]
-  /** What the server port shows. */
+  /** The certificate of the server RPC port. */
   readonly server?: string
-  /** What the HTTPS port shows; not told again where it is the server's. */
+  /** The certificate of the HTTPS port; omitted from the list if it is the same as `server`. */
   readonly https?: string
-  /** What the gRPC port with TLS is configured to show, likewise. */
+  /** The configured certificate of the gRPC TLS port; likewise omitted if it is a duplicate. */
   readonly grpc?: string
 }
 
@@ -68,15 +68,15 @@ function expiryOf(
   return { kind, name, serial, keyId, notBeforeMs, notAfterMs, remainingMs, state, active }
 }
 
-/** Lists when certificates end. It reads each one only once, however often it is asked. */
+/** Lists certificate expiry times, and caches the parsed certificates between calls. */
 export class CertificateExpiries {
-  /** PEM text → what it says; only of those that were there the last time. */
+  /** Parsed certificates by PEM, limited to those in the last call. */
   #known = new Map<string, ReadCertificate | undefined>()
 
   /**
-   * The ends of all certificates, the nearest first. A cross-signed root is meant to end: nobody needs to act on it.
+   * Returns the expiry of all certificates, soonest first. A cross-signed root is meant to expire and needs no action.
    *
-   * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE for a text that is no certificate
+   * @throws X509_NOT_PEM or X509_BAD_CERTIFICATE for input that is not a certificate
    */
   list({ roots, leafs = [], server, https, grpc }: ExpirySources, nowMs: number): CertificateExpiry[] {
     const seen = new Map<string, ReadCertificate | undefined>()

@@ -1,6 +1,6 @@
 /**
- * A federation's authorities driven by hand, for tests: effects are carried out at once, time stands still until a test
- * moves it, and news reach a secondary only when a test lets them.
+ * Test fixture: the CAs of a federation, driven manually. Effects run immediately, the clock moves only when a test
+ * advances it, and a secondary learns of changes only when a test delivers them.
  */
 import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { HanseError, ManualClock, type Random, seededRandom } from '#base'
@@ -13,7 +13,7 @@ import { newSecondaryCA, type SecondaryCA, type SecondaryInput, stepSecondary } 
 
 const CLUSTER_ID = '66679aad-6740-68de-6eb4-3b50d0fc5ad2'
 
-/** Makes a private key at once, where the driver would take its time. */
+/** Generates a private key synchronously, unlike the driver. */
 export function makeKey({ type, bits }: KeyShape): KeyObject {
   if (type === 'rsa') return generateKeyPairSync('rsa', { modulusLength: bits }).privateKey
   return generateKeyPairSync('ec', { namedCurve: `P-${bits}` }).privateKey
@@ -42,7 +42,7 @@ export class Authorities {
   readonly secondaries = new Map<string, SecondaryCA>()
   readonly stored = new Map<string, StoredCA>()
   readonly log: string[] = []
-  /** Whether secondaries reach the primary; a reason when they do not. */
+  /** If not empty, secondaries cannot reach the primary and get this error. */
   refusal = ''
   #requests = 0
   readonly #replies = new Map<number, IssuedCert | string | true | HanseError>()
@@ -59,7 +59,7 @@ export class Authorities {
     return { nowMs: this.clock.wallMs(), random: this.random }
   }
 
-  /** Starts all; the secondaries learn the roots. */
+  /** Starts the primary and delivers its roots to the secondaries. */
   start(clusterId = CLUSTER_ID): void {
     this.inPrimary({ kind: 'start', stored: undefined, clusterId })
     for (const name of this.secondaries.keys()) this.tell(name)
@@ -87,7 +87,7 @@ export class Authorities {
     return name === 'dc1' ? this.primary : this.secondary(name)
   }
 
-  /** The primary's roots reach a secondary. */
+  /** Delivers the primary's roots to a secondary. */
   tell(name: string): void {
     this.inSecondary(name, { kind: 'roots', roots: rootsAnswer(this.primary) })
   }
@@ -114,7 +114,11 @@ export class Authorities {
     this.inSecondary(name, { kind: 'intermediate', pem: this.intermediate(csr) })
   }
 
-  /** Has the primary sign an intermediate. @returns PEM */
+  /**
+   * Has the primary sign an intermediate.
+   *
+   * @returns PEM
+   */
   intermediate(csr: string): string {
     const answer = this.#ask((requestId) => this.inPrimary({ kind: 'sign-intermediate', requestId, csr }))
     if (typeof answer !== 'string') throw answer
@@ -129,7 +133,7 @@ export class Authorities {
     return answer
   }
 
-  /** Sets a configuration; the error is thrown. */
+  /** Sets a configuration, and throws on error. */
   configure(name: string, configuration: CAConfiguration): void {
     const answer = this.#ask((requestId) => {
       if (name === 'dc1') this.inPrimary({ kind: 'configure', requestId, configuration })
@@ -138,7 +142,7 @@ export class Authorities {
     if (answer instanceof HanseError) throw answer
   }
 
-  /** Signs a CSR; the error is thrown. */
+  /** Signs a CSR, and throws on error. */
   sign(name: string, csr: string): IssuedCert {
     const answer = this.#ask((requestId) => {
       if (name === 'dc1') this.inPrimary({ kind: 'sign-leaf', requestId, csr })
@@ -149,7 +153,7 @@ export class Authorities {
     return answer
   }
 
-  /** A service's leaf with a new key. */
+  /** Issues a service's leaf with a new key. */
   leaf(name: string, service: string): SignedLeaf {
     const key = makeKey({ type: 'ec', bits: 256 })
     const uri = formatSpiffeId(serviceId(trustDomainOf(this.of(name).clusterId), name, service))
@@ -162,7 +166,7 @@ export class Authorities {
   }
 }
 
-/** Checks chains, and remembers what it has checked: the same few certificates come again and again in a test. */
+/** Verifies chains and memoizes the results, because a test checks the same few certificates repeatedly. */
 export class ChainChecker {
   readonly #certificates = new Map<string, X509Certificate>()
   readonly #signatures = new Map<string, boolean>()
@@ -180,7 +184,7 @@ export class ChainChecker {
     return known
   }
 
-  /** Whether a chain (the leaf first, the others in any order) leads to one of `roots`, all of it valid now. */
+  /** Whether a chain (leaf first, the rest in any order) verifies against one of `roots` at this time. */
   leadsToRoot(certPem: string, roots: readonly string[], nowMs: number): boolean {
     const valid = (one: X509Certificate) => one.validFromDate.getTime() <= nowMs && nowMs < one.validToDate.getTime()
     const [leaf, ...rest] = splitPem(certPem).map((pem) => this.#read(pem))
@@ -195,12 +199,12 @@ export class ChainChecker {
   }
 }
 
-/** Whether a leaf leads to one of `roots` at the time of its federation. */
+/** Whether a leaf verifies against one of `roots` at the federation's current time. */
 export function verifies(leaf: SignedLeaf, roots: readonly string[], at: Authorities): boolean {
   return new ChainChecker().leadsToRoot(leaf.certificate.CertPEM, roots, at.clock.wallMs())
 }
 
-/** What a chain consists of, in its order. */
+/** Returns the kinds of the certificates in a chain, in order. */
 export function subjectsOf(certPem: string): string[] {
   return splitPem(certPem).map((pem) => {
     const { subject, isCa } = certificateFacts(new X509Certificate(pem))

@@ -1,6 +1,6 @@
 /**
- * ca/: the certificate authority of the mesh as values: names, certificates, configuration, the primary's and a
- * secondary's authority, an agent's leafs, and when everything ends. Drivers own time, keys, storage and calls.
+ * ca/: the mesh's certificate authority as pure state machines: SPIFFE names, certificates, configuration, the primary
+ * and secondary CAs, an agent's leaves, and expiry. Drivers supply time, keys, storage and RPC.
  */
 export { csrIdentity, keyPem } from './authority.ts'
 export { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'

@@ -1,11 +1,11 @@
 /**
- * The leaf certificates that an agent keeps for its services and for itself: got when first asked for, renewed in time,
- * and again when the authority that signs them changes.
+ * The leaf certificates that an agent caches for its services and itself: issued on first use, renewed before they
+ * expire, and renewed again when the signing CA changes.
  *
- * Renewal comes at a random point between 60 and 90 % of a leaf's life, after a change of root within a spread, so that
- * a datacenter's proxies never ask all at once. A leaf that is not valid yet, as after the clock was set back, is renewed
- * at once. A refusal (rate limit, no primary yet) is tried again, later each time; the old leaf stays in use until the new
- * one is there. Pure: the driver makes keys, CSRs and the call.
+ * Renewal is jittered, so that a datacenter's proxies never renew all at once: it happens between 60 and 90 % of a
+ * leaf's lifetime, or within a short window after a root rotation. A leaf that is not valid yet, as after the clock was
+ * set back, is renewed immediately. A failed request (rate limit, no primary yet) is retried with backoff, and the old
+ * leaf stays in use until the new one arrives. Pure: the driver generates keys and CSRs and makes the call.
  *
  * Source: docs/protocol/federation.md §9.
  */
@@ -16,29 +16,31 @@ import type { Moment } from './authority.ts'
 import { authorityKeyIdOf } from './certificates.ts'
 import { caError } from './errors.ts'
 
-/** Most leafs that one agent keeps. */
+/** Maximum number of leaves that one agent caches. */
 export const MAX_LEAFS = 4096
-/** The time within which leafs are renewed after a change of root. */
+/** The window over which renewals are spread after a root rotation. */
 export const ROOT_CHANGE_SPREAD_MS = 30_000
 const RENEW_FROM = 0.6
 const RENEW_UNTIL = 0.9
-/** Leafs of an authority that is about to end are ever shorter; they are not renewed ever faster. */
+/** Minimum time between renewals. Leaves get ever shorter as their CA nears expiry. */
 const RENEW_LEAST_MS = 30_000
-/** After a refusal: a primary that is busy with the leafs of a whole datacenter is not asked ever more. */
+/**
+ * Backoff after a failed request, so that a primary that is busy with a whole datacenter's leaves is not overloaded.
+ */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
-/** A call that was not answered in this time is made again. */
+/** A request without a response in this time is repeated. */
 const ANSWER_LIMIT_MS = 60_000
 
-/** One leaf certificate that the agent keeps, and when it is renewed. */
+/** One cached leaf certificate and its renewal state. */
 export interface Leaf {
   readonly uri: string
-  /** The certificate in use, or undefined until the first was signed. Its private key is a secret. */
+  /** The certificate in use; undefined until the first is signed. Its private key is a secret. */
   readonly certificate: IssuedCert | undefined
-  /** Key identifier of what signed it. */
+  /** The key identifier of its issuer. */
   readonly authorityKeyId: string
-  /** When to ask for the next one, wall time. */
+  /** When to request the next certificate, in wall-clock time. */
   readonly dueAtMs: number
-  /** Since when a call is under way. */
+  /** When the request in progress started. */
   readonly askedAtMs: number | undefined
   readonly failures: number
   /** Why the last call failed; empty after a success. */
@@ -48,27 +50,27 @@ export interface Leaf {
 /** The state of all leaf certificates of an agent. */
 export interface LeafManager {
   readonly leafs: ReadonlyMap<string, Leaf>
-  /** Key identifier of what signs leafs here now; empty before roots came. */
+  /** The key identifier of this datacenter's current signer; empty until the roots arrive. */
   readonly signingKeyId: string
 }
 
-/** What can happen to an agent's leaf certificates. */
+/** Inputs to the leaf manager. */
 export type LeafInput =
   | { readonly kind: 'want'; readonly uri: string }
-  /** Ends the renewal of a leaf that nobody needs any more. */
+  /** Stops renewing a leaf that is no longer needed. */
   | { readonly kind: 'forget'; readonly uri: string }
   | { readonly kind: 'roots'; readonly roots: readonly Pick<CARoot, 'Active' | 'SigningKeyID'>[] }
   | { readonly kind: 'issued'; readonly uri: string; readonly certificate: IssuedCert; readonly keyPem: string }
   | { readonly kind: 'refused'; readonly uri: string; readonly reason: string }
   | { readonly kind: 'tick' }
 
-/** What the driver has to do for the leaf certificates after a step. */
+/** A side effect that the driver must perform after a step. */
 export type LeafEffect =
-  /** Make a key and a CSR for that name, have it signed, answer with `issued` or `refused`. */
+  /** Generate a key and CSR for this URI, have it signed, and respond with `issued` or `refused`. */
   | { readonly kind: 'issue'; readonly uri: string }
-  /** Those who wait for this leaf get it now. */
+  /** Deliver the new leaf to its watchers. */
   | { readonly kind: 'changed'; readonly uri: string; readonly certificate: IssuedCert }
-  /** Those who wait for a first leaf get this error now; it is tried again for later ones. */
+  /** Fail the clients that are waiting for a first leaf. The request is retried for later clients. */
   | { readonly kind: 'unavailable'; readonly uri: string; readonly reason: string }
 
 export interface LeafStep {
@@ -76,7 +78,7 @@ export interface LeafStep {
   readonly effects: readonly LeafEffect[]
 }
 
-/** Returns the state of an agent that keeps no leaf certificates yet. */
+/** Returns the state of an agent that has no leaf certificates yet. */
 export function newLeafManager(): LeafManager {
   return { leafs: new Map(), signingKeyId: '' }
 }
@@ -128,10 +130,10 @@ const on: On = {
 /**
  * Applies one input to an agent's leaf certificates.
  *
- * @throws CA_TOO_MANY_LEAFS at `want`
+ * @throws CA_TOO_MANY_LEAFS for `want`
  */
 export function stepLeafs(state: LeafManager, input: LeafInput, moment: Moment): LeafStep {
-  // A table entry is found by the input's own kind, so that both always belong together.
+  // The cast is safe: the handler is looked up by the input's own kind.
   const handle = on[input.kind] as (state: LeafManager, input: LeafInput, moment: Moment) => LeafStep
   return handle(state, input, moment)
 }
@@ -162,13 +164,13 @@ function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: str
   try {
     authorityKeyId = authorityKeyIdOf(new X509Certificate(signed.CertPEM))
   } catch {
-    return refused(state, uri, 'the certificate that was signed cannot be read', moment)
+    return refused(state, uri, 'the signed certificate cannot be parsed', moment)
   }
   const certificate = IssuedCert.of({ ...signed, PrivateKeyPEM: keyPem })
-  // Signed by an authority that has been replaced meanwhile: renewed soon, as all others.
+  // If the signer has been replaced in the meantime, renew soon, like all other leaves.
   const outdated = state.signingKeyId !== '' && authorityKeyId !== state.signingKeyId
   const renewal = Math.max(renewAtMs(signed, moment), moment.nowMs + RENEW_LEAST_MS)
-  // Signed by a clock that is ahead of ours: again in a while, not at once.
+  // If the signer's clock is ahead of the local clock, retry after a delay rather than immediately.
   const early = Date.parse(signed.ValidAfter) > moment.nowMs
   const dueAtMs = outdated ? Math.min(renewal, soon(moment)) : early ? moment.nowMs + RETRY.maxMs : renewal
   const next: Leaf = { uri, certificate, authorityKeyId, dueAtMs, askedAtMs: undefined, failures: 0, lastError: '' }
@@ -194,8 +196,8 @@ function wakeOf({ dueAtMs, askedAtMs }: Leaf): number {
 }
 
 /**
- * Whether it is time to ask for the next one. After the clock was set back a leaf may not be valid yet, and the times in
- * its record are those of the old clock.
+ * Whether it is time to request the next certificate. After the clock was set back, a leaf may not be valid yet, and
+ * its recorded times are from the old clock.
  */
 function isDue(leaf: Leaf, nowMs: number): boolean {
   if (wakeOf(leaf) <= nowMs) return true
@@ -204,7 +206,7 @@ function isDue(leaf: Leaf, nowMs: number): boolean {
   return (fromMs > nowMs || !leaf.certificate) && leaf.dueAtMs > nowMs + RETRY.maxMs
 }
 
-/** When the next `tick` has something to do; undefined: not before another input. Wall time in milliseconds. */
+/** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
 export function leafsWakeAtMs(state: LeafManager): number | undefined {
   let earliest: number | undefined
   for (const leaf of state.leafs.values()) earliest = Math.min(earliest ?? Number.POSITIVE_INFINITY, wakeOf(leaf))

@@ -1,29 +1,29 @@
 /**
- * Names of the service mesh: trust domains and SPIFFE IDs, from text and to text.
+ * Parses and formats the mesh's trust domains and SPIFFE IDs.
  *
- * One trust domain spans all datacenters of a federation. An identity names its datacenter, so that a service of dc1
- * cannot be impersonated by dc2's certificate authority unnoticed by those who look at the name.
+ * One trust domain spans all datacenters of a federation. An identity includes its datacenter, so a peer that checks
+ * the name can tell a service in dc1 from one certified by dc2's CA.
  *
  * Source: SPIFFE-ID §2; docs/protocol/federation.md §7.
  */
 import { caError } from './errors.ts'
 
-/** The name of a federation's CA; always ends in `.consul`, whatever `domain` is. */
+/** Returns a federation's trust domain. It always ends in `.consul`, regardless of the `domain` setting. */
 export function trustDomainOf(clusterId: string): string {
   return `${clusterId.toLowerCase()}.consul`
 }
 
-/** Longest SPIFFE ID that is read, in characters (SPIFFE-ID §2.3). */
+/** Maximum length of a SPIFFE ID, in characters (SPIFFE-ID §2.3). */
 export const MAX_SPIFFE_ID = 2048
 
 interface InDatacenter {
   readonly trustDomain: string
   readonly datacenter: string
-  /** `default` unless the name says otherwise. */
+  /** `default` unless the ID names another partition. */
   readonly partition: string
 }
 
-/** The identity in a certificate: of a service, an agent, a server, a mesh gateway or an authority. */
+/** The identity in a certificate: a service, agent, server, mesh gateway or CA. */
 export type SpiffeId =
   | (InDatacenter & { readonly kind: 'service'; readonly namespace: string; readonly service: string })
   | (InDatacenter & { readonly kind: 'agent'; readonly node: string })
@@ -80,12 +80,12 @@ function decoded(uri: string, segment: string | undefined): string {
   try {
     return decodeURIComponent(segment ?? '')
   } catch {
-    throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'a part of its path is not percent-encoded text' })
+    throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'a path segment has invalid percent-encoding' })
   }
 }
 
 /**
- * Reads a SPIFFE ID.
+ * Parses a SPIFFE ID.
  *
  * @throws CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID
  */
@@ -100,7 +100,10 @@ export function parseSpiffeId(uri: string): SpiffeId {
   if (!/^spiffe:/i.test(uri)) throw caError('CA_NOT_SPIFFE', { uri })
   const host = match?.[1]?.toLowerCase() ?? ''
   if (!match || !HOST.test(host)) {
-    throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'it has no trust domain, or a port, user, query or fragment' })
+    throw caError('CA_BAD_SPIFFE_ID', {
+      uri,
+      reason: 'it has no trust domain, or it has a port, user, query or fragment',
+    })
   }
   for (const { pattern, make } of FORMS) {
     const found = pattern.exec(match[2] ?? '')
@@ -113,7 +116,7 @@ export function parseSpiffeId(uri: string): SpiffeId {
   throw caError('CA_BAD_SPIFFE_ID', { uri, reason: 'its path names no service, agent, server or gateway' })
 }
 
-/** The SPIFFE ID as text. */
+/** Formats a SPIFFE ID as a URI. */
 export function formatSpiffeId(id: SpiffeId): string {
   const base = `spiffe://${id.trustDomain}`
   if (id.kind === 'authority') return base
@@ -126,7 +129,7 @@ export function formatSpiffeId(id: SpiffeId): string {
   return `${base}${partition}/gateway/mesh/${dc}`
 }
 
-/** The names besides its identity by which a server is called, which those who verify it by name look for. */
+/** The DNS and IP SANs in a server's certificate, for clients that verify the host name. */
 export function serverNames(
   datacenter: string,
   domain: string,

@@ -1,11 +1,11 @@
 /**
- * The certificate authority of the primary datacenter: makes the federation's root, signs the intermediates of the
- * other datacenters and its own leafs, changes its root without a failed call, and forgets old roots.
+ * The CA of the primary datacenter: creates the federation's root, signs the secondaries' intermediates and its own
+ * leaves, rotates the root without downtime, and prunes old roots.
  *
- * A rotation: the new root's key is made → the new root is signed by itself and, once more, by the old root → both are
- * trusted, leafs carry the cross-signed certificate → after twice the leaf TTL the old root is forgotten. At every
- * moment a leaf from before verifies (its root is still trusted) and one from after too (by the new root where it is
- * known, by the cross-signed one where it is not).
+ * Root rotation: a new key is generated, and the new root is self-signed and also cross-signed by the old root. Both
+ * roots are then trusted, and new leaves carry the cross-signed certificate. After twice the leaf TTL the old root is
+ * pruned. Throughout, old leaves verify because their root is still trusted, and new leaves verify against either the
+ * new root or, through the cross-signed certificate, the old one.
  *
  * Source: docs/protocol/federation.md §9.
  */
@@ -62,33 +62,34 @@ const NAME_ID_BYTES = 5
 const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']
 const MIN_RSA_BITS = 2048
 
-/** The state of the primary's authority. */
+/** The state of the primary CA. */
 export interface PrimaryCA extends CACore {
   readonly kind: 'primary'
   /** Whether secondary datacenters can join, so that the root has to sign intermediates. */
   readonly isFederated: boolean
-  /** A change whose key is being made. */
+  /** A configuration change that is waiting for its key to be generated. */
   readonly making: { readonly configuration: CheckedConfiguration; readonly requestId: number | undefined } | undefined
 }
 
-/** What can happen to the primary's authority. */
+/** Inputs to the primary CA. */
 export type PrimaryInput =
-  /** Begins to lead, with what the store holds or with a new federation. */
+  /** This server becomes the leader, with the stored state or for a new federation. */
   | { readonly kind: 'start'; readonly stored: StoredCA | undefined; readonly clusterId?: string }
-  /** What another server stored. */
+  /** State that another server has stored. */
   | { readonly kind: 'adopt'; readonly stored: StoredCA }
   | { readonly kind: 'key'; readonly key: KeyObject }
   | { readonly kind: 'key-failed'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
   | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
   | { readonly kind: 'sign-intermediate'; readonly requestId: number; readonly csr: string }
-  /** Does what is due. It comes at `primaryWakeAtMs()`, and may come at any other time. */
+  /** Runs scheduled work. Sent at `primaryWakeAtMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }
 
 /**
- * Returns the state of a primary's authority before its first input.
+ * Returns the initial state of a primary CA.
  *
- * @param configuration - of the configuration file, for the first start; later the stored one counts
+ * @param configuration - from the configuration file, used on the first start only; afterwards the stored configuration
+ *   applies
  * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
  */
 export function newPrimaryCA(
@@ -118,7 +119,8 @@ const on: On = {
     if (stored) {
       const restored = restoreCore(state, stored, checkConfiguration(stored.configuration))
       if (signsWithRoot(restored)) return tick(restored, moment)
-      // A secondary has become the primary. Its intermediate cannot sign those of the others.
+      // A secondary has been promoted to primary. Its intermediate cannot sign other intermediates, so it needs a new
+      // root.
       if (restored.authority) return change(restored, restored.configuration, undefined, moment)
     }
     const begun = { ...state, clusterId: stored?.clusterId || clusterId || uuid(moment.random) }
@@ -155,12 +157,12 @@ const on: On = {
 }
 
 /**
- * Applies one input to the primary's authority.
+ * Applies one input to the primary CA.
  *
- * @throws CA_BAD_STATE at `start` with a record that cannot be used; X509_* at `start` with a given root that cannot
+ * @throws CA_BAD_STATE for `start` with an unusable record; X509_* for `start` with an unusable supplied root
  */
 export function stepPrimary(state: PrimaryCA, input: PrimaryInput, moment: Moment): Step<PrimaryCA> {
-  // A table entry is found by the input's own kind, so that both always belong together.
+  // The cast is safe: the handler is looked up by the input's own kind.
   const handle = on[input.kind] as (state: PrimaryCA, input: PrimaryInput, moment: Moment) => Step<PrimaryCA>
   return handle(state, input, moment)
 }
@@ -179,17 +181,17 @@ function configure(state: PrimaryCA, asked: CAConfiguration, requestId: number, 
   return change(state, checked, requestId, moment)
 }
 
-/** Returns all roots but one, each once: earlier releases stored a second row on a rotation back to a root. */
+/** Returns the other roots, deduplicated: earlier releases stored a second record when rotating back to a root. */
 function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
   return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
 }
 
-/** Gives up the change that is under way, if there is one: its key will not come. */
+/** Abandons the change in progress, if any, because its key will never arrive. */
 export function withoutChange(state: PrimaryCA): PrimaryCA {
   return { ...state, making: undefined }
 }
 
-/** Whether what is asked for is another root than the one in force. */
+/** Whether the requested configuration needs a root other than the active one. */
 function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguration): boolean {
   const current = state.configuration
   if (settings.given?.rootPem) {
@@ -198,7 +200,8 @@ function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguratio
   }
   if (settings.given?.keyPem) {
     const asked = createPublicKey(privateKeyFromPem(settings.given.keyPem, 'PrivateKey'))
-    // Not KeyObject.equals(): for keys of two kinds it leaves an error behind that the next key read then fails with.
+    // Avoids KeyObject.equals(): for keys of different types it leaves an error behind that makes the next key parse
+    // fail.
     const inForce = new X509Certificate(state.authority?.signer.certPem ?? '').publicKey
     return !meshKeyIdentifier(inForce).equals(meshKeyIdentifier(asked))
   }
@@ -210,16 +213,16 @@ function givenCertificate(pem: string): string {
   try {
     return new X509Certificate(pem).toString()
   } catch (error) {
-    throw caError('CA_BAD_CONFIG', { reason: 'RootCert is not a certificate in PEM form' }, error)
+    throw caError('CA_BAD_CONFIG', { reason: 'RootCert is not a PEM-encoded certificate' }, error)
   }
 }
 
-/** Whether the authority has the key of the root in force. */
+/** Whether the CA has the active root's private key. */
 function signsWithRoot({ authority, roots }: PrimaryCA): boolean {
   return authority !== undefined && isRootCertificate(authority.signer.certPem, authority.rootId, roots)
 }
 
-/** Whether what an authority signs with is the root itself, which only a primary has, and no intermediate below it. */
+/** Whether a CA's signing certificate is the root itself, as only in a primary, rather than an intermediate. */
 export function isRootCertificate(certPem: string, rootId: string, roots: readonly CARoot[]): boolean {
   const root = roots.find(({ ID }) => ID === rootId)
   if (root === undefined || certPem === '') return false
@@ -227,7 +230,7 @@ export function isRootCertificate(certPem: string, rootId: string, roots: readon
   return one === other
 }
 
-/** Begins a change: at once with a key that was given, otherwise when one has been made. */
+/** Starts a root change: immediately if a key was supplied, otherwise once one has been generated. */
 function change(
   state: PrimaryCA,
   configuration: CheckedConfiguration,
@@ -247,7 +250,10 @@ function change(
   return rotate({ ...state, making }, signer.key, signer.certPem, moment)
 }
 
-/** A key that an operator gives must be of a kind that we make ourselves: others cannot sign what peers read. */
+/**
+ * An operator-supplied key must be of a type that the CA also generates. Peers cannot verify signatures from other
+ * types.
+ */
 function checkKeyKind(key: KeyObject): void {
   const { namedCurve = '', modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
   if (key.asymmetricKeyType === 'ec' && CURVES.includes(namedCurve)) return
@@ -255,12 +261,12 @@ function checkKeyKind(key: KeyObject): void {
   throw caError('CA_BAD_CONFIG', { reason: 'PrivateKey must be EC on a NIST curve, or RSA of 2048 bits or more' })
 }
 
-/** A new root takes over: made with `key`, or given as `certPem`. */
+/** Rotates to a new root, either created with `key` or supplied as `certPem`. */
 function rotate(state: PrimaryCA, key: KeyObject, certPem: string | undefined, moment: Moment): Step<PrimaryCA> {
   const { making } = state
-  // A key that was asked for before a restart, or twice: nobody waits for it.
+  // Ignore a key that was requested before a restart, or twice.
   if (!making) return { state, effects: [] }
-  // Another server has made the first root meanwhile.
+  // Another server has created the first root in the meantime.
   if (making.requestId === undefined && signsWithRoot(state))
     return { state: { ...state, making: undefined }, effects: [] }
   const { nowMs, random } = moment
@@ -284,20 +290,20 @@ function rotate(state: PrimaryCA, key: KeyObject, certPem: string | undefined, m
   const signer = signerFrom(rootPem, key, 'root')
   const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
   const oldTtlMs = Math.max(state.configuration.settings.leafTtlMs, settings.leafTtlMs)
-  // Beside its renewal, a peer could pick an expired root and reject the chain.
+  // Prune the old root when it expires: next to its renewal, a peer could pick the expired root and reject the chain.
   const oldExpiresMs = old && signsWithRoot(state) ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
   const { [row.ID]: _, ...others } = state.pruneAtMs
   const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others
   const roots = [...otherRoots(state.roots, row.ID).map((each) => rotatedOut(each, timeText(nowMs))), row]
   const next = { ...withConfiguration(cross.state, making.configuration, nowMs), authority, roots, pruneAtMs }
-  const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} made`
+  const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} created`
   const done: CAEffect[] = making.requestId === undefined ? [] : [replyOk(making.requestId, true)]
   return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }, ...done] }
 }
 
 /**
- * Returns the certificates that link a new root to the earlier ones. Those that the new root's own key signed link to nothing
- * new, as after a renewal with the same key or a rotation back: they would only make a loop.
+ * Returns the cross-signed certificates that link a new root to earlier roots. Those signed by the new root's own key,
+ * as after a renewal with the same key or a rotation back, are omitted because they would only form a loop.
  */
 function crossSigned(rootPem: string, old: SigningAuthority, serial: number, nowMs: number): string[] {
   const root = new X509Certificate(rootPem)
@@ -314,14 +320,14 @@ function signIntermediate(state: PrimaryCA, requestId: number, csr: string, nowM
   const { uris, dnsNames, ipAddresses, otherNames } = request
   const uri = uris[0] ?? ''
   if (uris.length !== 1 || dnsNames.length + ipAddresses.length + otherNames > 0) {
-    throw caError('CA_CSR_NAMES', { reason: `it asks for ${uris.length} URIs and other names` })
+    throw caError('CA_CSR_NAMES', { reason: `it requests ${uris.length} URIs and other names` })
   }
   const id = parseSpiffeId(uri)
   if (id.trustDomain !== authority.trustDomain) {
     throw caError('CA_CSR_TRUST_DOMAIN', { asked: id.trustDomain, ours: authority.trustDomain })
   }
   if (id.kind !== 'authority' || !request.authority || formatSpiffeId(id) !== uri) {
-    throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a certificate authority of the trust domain' })
+    throw caError('CA_CSR_AUTHORITY', { uri, wanted: 'a CA certificate for the trust domain' })
   }
   const { state: next, serial, stored } = takeSerial(state)
   const ttlMs = state.configuration.settings.intermediateTtlMs
@@ -329,13 +335,13 @@ function signIntermediate(state: PrimaryCA, requestId: number, csr: string, nowM
   return { state: next, effects: [...stored, replyOk(requestId, pem)] }
 }
 
-/** Whether a cross-signed certificate still leads somewhere: it is valid, and what signed it is trusted. */
+/** Whether a cross-signed certificate is still useful: it has not expired, and its issuer is still trusted. */
 function leadsSomewhere(pem: string, trustedKeyIds: readonly string[], nowMs: number): boolean {
   const certificate = new X509Certificate(pem)
   return certificateFacts(certificate).notAfterMs > nowMs && trustedKeyIds.includes(authorityKeyIdOf(certificate))
 }
 
-/** Forgets roots whose time has come, and cross-signed certificates that lead nowhere any more. */
+/** Prunes retired roots that are due, and cross-signed certificates that are no longer useful. */
 function tick(state: PrimaryCA, { nowMs }: Moment): Step<PrimaryCA> {
   const { authority } = state
   const wakeAt = primaryWakeAtMs(state)
@@ -350,13 +356,11 @@ function tick(state: PrimaryCA, { nowMs }: Moment): Step<PrimaryCA> {
     Object.entries(state.pruneAtMs).filter(([id]) => roots.some(({ ID }) => ID === id)),
   )
   const next = { ...state, roots, pruneAtMs, authority: { ...authority, chain } }
-  const logs = gone.map(
-    ({ ID }): CAEffect => ({ kind: 'log', level: 'info', text: `root certificate ${ID} forgotten` }),
-  )
+  const logs = gone.map(({ ID }): CAEffect => ({ kind: 'log', level: 'info', text: `root certificate ${ID} pruned` }))
   return { state: next, effects: [storeEffect(next), ...logs] }
 }
 
-/** When the next `tick` has something to do; undefined: never. Wall time in milliseconds. */
+/** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
 export function primaryWakeAtMs(state: PrimaryCA): number | undefined {
   const pruned = state.roots.filter(({ Active }) => !Active).map(({ ID }) => state.pruneAtMs[ID] ?? 0)
   const crossed = (state.authority?.chain ?? []).map((pem) => certificateFacts(new X509Certificate(pem)).notAfterMs)

@@ -1,11 +1,11 @@
 /**
- * How many certificates are signed per second: a bucket that fills with time and is emptied by requests.
+ * Token bucket rate limiter for certificate signing (CSRMaxPerSecond).
  *
- * Signing costs CPU of the server that everything else runs on; after a change of root every proxy of a datacenter asks
- * at once. Refused askers come again, spread over time (leaf-manager.ts). Pure: time comes in.
+ * Signing uses the server's CPU, and after a root rotation every proxy in a datacenter requests a certificate at once.
+ * Rejected clients retry with jitter (leaf-manager.ts). Pure: the time is passed in.
  */
 
-/** The state of the limit: how many certificates may be signed at `atMs`. */
+/** The limiter's state: the tokens available at `atMs`. */
 export interface RateLimit {
   /** How many certificates may be signed per second; 0 means no limit. */
   readonly perSecond: number
@@ -13,7 +13,7 @@ export interface RateLimit {
   readonly atMs: number
 }
 
-/** A full bucket. It holds what one second brings, at least one. */
+/** Returns a full bucket. Its capacity is one second's worth of tokens, and at least one. */
 export function rateLimit(perSecond: number, nowMs: number): RateLimit {
   return { perSecond, tokens: capacity(perSecond), atMs: nowMs }
 }
@@ -22,7 +22,7 @@ function capacity(perSecond: number): number {
   return Math.max(1, perSecond)
 }
 
-/** Takes one token, if there is one. A clock that went back brings nothing and takes nothing away. */
+/** Takes a token if one is available. A clock that moves backwards neither adds nor removes tokens. */
 export function takeToken(limit: RateLimit, nowMs: number): { limit: RateLimit; allowed: boolean } {
   if (limit.perSecond === 0) return { limit, allowed: true }
   const brought = (Math.max(0, nowMs - limit.atMs) / 1000) * limit.perSecond

@@ -1,6 +1,6 @@
 /**
- * Checks that a root certificate from an operator can do its job, before it replaces the active one: signs a trial chain of
- * each shape that the mesh uses, and verifies it. Stored roots are not checked again.
+ * Checks that an operator-supplied root certificate works before it replaces the active root, by signing and verifying
+ * a trial chain of each form that the mesh uses. Stored roots are not checked again.
  */
 import { X509Certificate } from 'node:crypto'
 import {
@@ -15,11 +15,11 @@ import { makeIntermediate, makeLeaf, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 import { formatSpiffeId, serviceId } from './names.ts'
 
-/** A root that was created a moment ago, on a machine whose clock is ahead by no more than this, is accepted. */
+/** Tolerance for a root that was just created on a host whose clock is ahead. */
 const CLOCK_SKEW_MS = 60_000
 const TRIAL_TTL_MS = 3_600_000
 
-/** Where a root is to be used. */
+/** The context in which a root will be used. */
 export interface RootUse {
   readonly trustDomain: string
   readonly datacenter: string
@@ -38,7 +38,7 @@ function rootProblem(root: Signer, use: RootUse): string | undefined {
   const certificate = new X509Certificate(root.certPem)
   const { uris, notBeforeMs, notAfterMs } = certificateFacts(certificate)
   const wanted = `spiffe://${use.trustDomain}`
-  if (uris[0] !== undefined && uris[0] !== wanted) return `is for "${uris[0]}", this federation is "${wanted}"`
+  if (uris[0] !== undefined && uris[0] !== wanted) return `is for "${uris[0]}", but this federation is "${wanted}"`
   if (notAfterMs <= use.nowMs) return `expired at ${timeText(notAfterMs)}`
   if (notBeforeMs > use.nowMs + CLOCK_SKEW_MS) return `is not valid before ${timeText(notBeforeMs)}`
   const inPrimary = chainProblem([trialLeaf(root, use)], certificate)

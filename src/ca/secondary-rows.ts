@@ -1,6 +1,7 @@
 /**
- * Which roots a secondary shows: the primary's, checked when they come, with the intermediate of this datacenter in the
- * one whose leafs it signs, and those that the primary forgot while leafs from here could still lead to them.
+ * The root records that a secondary publishes: the primary's roots, validated on arrival, with this datacenter's
+ * intermediate added to the root that issued it. Roots that the primary has pruned are kept while local leaves may
+ * still chain to them.
  *
  * Source: docs/protocol/federation.md §9.
  */
@@ -10,23 +11,23 @@ import { type CACore, MAX_ROOTS, rotatedOut } from './authority.ts'
 import { certificateId, colonHex, isIssuedBy, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 
-/** What ConnectCA.Roots answers, without the facts about the query. */
+/** The ConnectCA.Roots response without its query metadata. */
 export type RootsAnswer = Pick<IndexedCARoots, 'ActiveRootID' | 'TrustDomain' | 'Roots'>
 
-/** Most intermediates of one root: cross-signed ones, and those of other kinds of provider. */
+/** Maximum number of intermediates per root, including cross-signed certificates and those from other CA providers. */
 const MAX_INTERMEDIATES = 16
 
 function idOfAuthority(pem: string): string {
   try {
     const certificate = new X509Certificate(pem)
-    return certificate.ca ? certificateId(certificate) : 'no authority'
+    return certificate.ca ? certificateId(certificate) : 'not a CA certificate'
   } catch {
     return 'unreadable'
   }
 }
 
 /**
- * The primary's rows, checked: certificates that can be read, named by their own ids, one of them active.
+ * Validates the primary's roots: each certificate must parse and match its ID, and one root must be active.
  *
  * @throws CA_BAD_STATE
  */
@@ -40,7 +41,7 @@ export function checkedRoots(roots: RootsAnswer): readonly CARoot[] {
     const intermediates = IntermediateCerts ?? []
     if (intermediates.length > MAX_INTERMEDIATES) throw bad(`"${ID}" has more than ${MAX_INTERMEDIATES} intermediates`)
     if (intermediates.map(idOfAuthority).some((each) => !each.includes(':'))) {
-      throw bad(`an intermediate of "${ID}" is no certificate of an authority`)
+      throw bad(`an intermediate of "${ID}" is not a CA certificate`)
     }
   }
   if (!rows.some(({ ID }) => ID === roots.ActiveRootID)) throw bad('none is active')
@@ -54,7 +55,7 @@ export function activeOf(rows: readonly CARoot[]): CARoot | undefined {
   return rows.find(({ Active }) => Active)
 }
 
-/** The rows to show here: the primary's, with our own intermediate in the one whose leafs we sign. */
+/** Updates the published roots: the primary's, with the local intermediate added to the root that issued it. */
 export function withRows<S extends CACore & { readonly primaryRoots: readonly CARoot[] }>(state: S, nowMs: number): S {
   const { authority, primaryRoots, roots } = state
   const at = timeText(nowMs)
@@ -77,7 +78,7 @@ export function withRows<S extends CACore & { readonly primaryRoots: readonly CA
   return { ...state, roots: rows, authority: authority && { ...authority, chain: chain ?? authority.chain } }
 }
 
-/** Certificates that lead from other roots to this one, and have not ended. */
+/** Returns the unexpired cross-signed certificates that link other roots to this one. */
 export function crossOf(row: CARoot, nowMs: number): readonly string[] {
   return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
 }
@@ -90,7 +91,10 @@ function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], interm
   return CARoot.of({ ...row, Active: true, SigningKeyID: colonHex(keyId), IntermediateCerts: [...cross, intermediate] })
 }
 
-/** The root that signed an intermediate. A root that was renewed with the same key matches twice: then the active one. */
+/**
+ * Returns the root that signed an intermediate. If a root was renewed with the same key and both match, returns the
+ * active one.
+ */
 export function rootOf(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
   const issuers = rows.filter(({ RootCert }) => isIssuedBy(intermediate, new X509Certificate(RootCert)))
   return activeOf(issuers) ?? issuers.at(-1)

@@ -1,13 +1,14 @@
 /**
- * The certificate authority of a secondary datacenter: an intermediate, signed by the primary's root, signs leafs here.
+ * The CA of a secondary datacenter: signs leaves with an intermediate that the primary's root has signed.
  *
- * Roots arrive from the primary → a key and a CSR are made → the primary signs the intermediate → leafs can be signed.
- * A new root in the primary, half of the intermediate's life, or another kind of key begin the same again; until it is
- * done the old intermediate goes on signing, and its root stays the active one here. Without the primary everything
- * goes on with what there is. A refusal (no replication token yet, too narrow a one) is tried again, for ever.
+ * When roots arrive from the primary, the secondary generates a key and CSR and has the primary sign the intermediate.
+ * It repeats this when the primary rotates its root, when the intermediate is halfway through its lifetime, or when the
+ * key type changes. Until that succeeds, the old intermediate keeps signing and its root stays active here, so the
+ * secondary keeps working without the primary. A rejected request (missing or insufficient replication token) is
+ * retried indefinitely.
  *
- * What is trusted here is every root of the primary, and those that the primary forgot while leafs of ours could still
- * lead to them.
+ * The secondary trusts all of the primary's roots, plus roots that the primary has pruned while local leaves may still
+ * chain to them.
  *
  * Source: docs/protocol/federation.md §9, §13.
  */
@@ -43,57 +44,64 @@ import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
 import { activeOf, checkedRoots, crossOf, notAfterMs, type RootsAnswer, rootOf, withRows } from './secondary-rows.ts'
 
-/** After a refusal: what it needs, such as a token for replication, is often given within minutes. */
+/** Backoff after a rejection. What is missing, such as a replication token, is often provided within minutes. */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
-/** A key or a signature that did not arrive in this time is asked for again. */
+/** A key or signature that has not arrived in this time is requested again. */
 export const ANSWER_LIMIT_MS = 120_000
 
-/** An intermediate under way. */
+/** A request for an intermediate that is in progress. */
 interface PendingIntermediate {
   readonly rootId: string
   readonly sinceMs: number
-  /** Set when the key was made and the CSR sent. */
+  /** Set once the key has been generated and the CSR sent. */
   readonly key: KeyObject | undefined
 }
 
-/** The state of a secondary's authority. */
+/** The state of a secondary CA. */
 export interface SecondaryCA extends CACore {
   readonly kind: 'secondary'
-  /** Rows as the primary has them; empty before they first came since the start. */
+  /** The primary's root records; empty until they first arrive after startup. */
   readonly primaryRoots: readonly CARoot[]
   readonly wanted: PendingIntermediate | undefined
-  /** Another kind of key was configured. */
+  /** Set when a different key type has been configured. */
   readonly renewNow: boolean
-  /** Set when half of the intermediate's life was over as it came: until when it is used all the same. Wall time. */
+  /**
+   * Set if the intermediate was already past its renewal time on arrival: how long it is used anyway, in wall-clock
+   * time.
+   */
   readonly cameLate: { readonly atMs: number; readonly untilMs: number } | undefined
   readonly failures: number
   readonly retryAtMs: number
-  /** Why the last attempt failed; empty when none did since the last success. For people. */
+  /** The last attempt's error, for display; empty after a success. */
   readonly lastError: string
 }
 
-/** What can happen to a secondary's authority. */
+/** Inputs to a secondary CA. */
 export type SecondaryInput =
   | { readonly kind: 'start'; readonly stored: StoredCA | undefined }
-  /** What another server stored. */
+  /** State that another server has stored. */
   | { readonly kind: 'adopt'; readonly stored: StoredCA }
-  /** This server does not lead any more: another one follows the primary. */
+  /** This server is no longer the leader; another server now watches the primary. */
   | { readonly kind: 'follow' }
-  /** The answer of ConnectCA.Roots in the primary, whenever it changes. */
+  /** The primary's ConnectCA.Roots response, on every change. */
   | { readonly kind: 'roots'; readonly roots: RootsAnswer }
   | { readonly kind: 'key'; readonly key: KeyObject }
   | { readonly kind: 'key-failed'; readonly reason: string }
-  /** The answer of ConnectCA.SignIntermediate. */
+  /** The ConnectCA.SignIntermediate response. */
   | { readonly kind: 'intermediate'; readonly pem: string }
-  /** It was refused, or the primary was not reached. */
+  /** The primary rejected the request or was unreachable. */
   | { readonly kind: 'intermediate-refused'; readonly reason: string }
   | { readonly kind: 'configure'; readonly requestId: number; readonly configuration: CAConfiguration }
   | { readonly kind: 'sign-leaf'; readonly requestId: number; readonly csr: string }
   | { readonly kind: 'sign-intermediate'; readonly requestId: number; readonly csr: string }
-  /** Does what is due. It comes at `secondaryWakeAtMs()`, and may come at any other time. */
+  /** Runs scheduled work. Sent at `secondaryWakeAtMs()`, and harmless at any other time. */
   | { readonly kind: 'tick' }
 
-/** Returns the state of a secondary's authority before its first input. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
+/**
+ * Returns the initial state of a secondary CA.
+ *
+ * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
+ */
 export function newSecondaryCA(
   place: AuthorityDatacenter,
   nowMs: number,
@@ -146,12 +154,12 @@ const on: On = {
 }
 
 /**
- * Applies one input to a secondary's authority.
+ * Applies one input to a secondary CA.
  *
- * @throws CA_BAD_STATE at `start` with a record that cannot be used
+ * @throws CA_BAD_STATE for `start` with an unusable record
  */
 export function stepSecondary(state: SecondaryCA, input: SecondaryInput, moment: Moment): Step<SecondaryCA> {
-  // A table entry is found by the input's own kind, so that both always belong together.
+  // The cast is safe: the handler is looked up by the input's own kind.
   const handle = on[input.kind] as (state: SecondaryCA, input: SecondaryInput, moment: Moment) => Step<SecondaryCA>
   return handle(state, input, moment)
 }
@@ -162,7 +170,9 @@ function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
   return { ...next, renewNow: (same && state.renewNow) || signsWithOtherKey(next) }
 }
 
-/** Whether another kind of key was configured since our intermediate was made: by another server, or before a restart. */
+/**
+ * Whether a different key type was configured since the intermediate was issued, by another server or before a restart.
+ */
 function signsWithOtherKey({ authority, configuration }: SecondaryCA): boolean {
   if (!authority) return false
   const { namedCurve = '', modulusLength } = authority.signer.key.asymmetricKeyDetails ?? {}
@@ -206,19 +216,19 @@ interface Life {
   readonly untilMs: number
 }
 
-/** When the intermediate's life begins, when half of it is over, and when it ends, wall time. */
+/** Returns the start, renewal time (halfway) and end of the intermediate's lifetime, in wall-clock time. */
 function lifeOf({ authority }: SecondaryCA): Life {
   if (!authority) return { fromMs: 0, renewAtMs: 0, untilMs: 0 }
   const { notBeforeMs, notAfterMs } = certificateFacts(new X509Certificate(authority.signer.certPem))
   return { fromMs: notBeforeMs, renewAtMs: notBeforeMs + (notAfterMs - notBeforeMs) / 2, untilMs: notAfterMs }
 }
 
-/** Whether an intermediate that came late is still used: another one would come as late. */
+/** Whether an intermediate that arrived past its renewal time is still used. A replacement would be just as late. */
 function doesStill({ cameLate }: SecondaryCA, nowMs: number): boolean {
   return cameLate !== undefined && cameLate.atMs <= nowMs && nowMs < cameLate.untilMs
 }
 
-/** Whether the intermediate was signed by this root and needs no renewal. */
+/** Whether the intermediate was signed by this root and does not need renewal. */
 function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number): boolean {
   const { fromMs, renewAtMs } = lifeOf(state)
   // Not valid yet: it was signed before the clock was set back.
@@ -226,7 +236,7 @@ function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number)
   return state.authority?.rootId === rootId && !state.renewNow && valid
 }
 
-/** Begins to get a new intermediate where one is needed and nothing is under way. */
+/** Requests a new intermediate if one is needed and no request is in progress. */
 function consider(state: SecondaryCA, { nowMs }: Moment): Step<SecondaryCA> {
   const active = activeOf(state.primaryRoots)
   if (!active) return { state, effects: [] }
@@ -240,7 +250,7 @@ function consider(state: SecondaryCA, { nowMs }: Moment): Step<SecondaryCA> {
 
 function keyCame(state: SecondaryCA, key: KeyObject, { nowMs }: Moment): Step<SecondaryCA> {
   const { wanted } = state
-  // A key that was asked for before a restart or for a root that is no longer active: nobody waits for it.
+  // Ignore a key that was requested before a restart, or for a root that is no longer active.
   if (!wanted || wanted.key) return { state, effects: [] }
   const uris = [`spiffe://${trustDomainOf(state.clusterId)}`]
   const csr = createCertificateRequest({ key, uris, authority: true })
@@ -250,11 +260,11 @@ function keyCame(state: SecondaryCA, key: KeyObject, { nowMs }: Moment): Step<Se
   }
 }
 
-/** Waits longer with each failure, and a random part less, so that secondaries do not come all at once. */
+/** Schedules a retry with exponential backoff and jitter, so that secondaries do not retry all at once. */
 function failed(state: SecondaryCA, reason: string, { nowMs, random }: Moment): Step<SecondaryCA> {
   const retryAtMs = nowMs + backoffMs(RETRY, state.failures, random)
   const next = { ...state, wanted: undefined, failures: state.failures + 1, retryAtMs, lastError: reason }
-  // The same reason again says nothing new.
+  // Do not log the same error twice in a row.
   const effects: CAEffect[] = reason === state.lastError ? [] : [{ kind: 'log', level: 'warn', text: reason }]
   return { state: next, effects }
 }
@@ -269,9 +279,9 @@ function intermediateCame(state: SecondaryCA, pem: string, moment: Moment): Step
     const row = rootOf(intermediate, state.primaryRoots)
     const trustDomain = trustDomainOf(state.clusterId)
     const facts = certificateFacts(intermediate)
-    if (!row) return failed(state, 'the intermediate certificate was signed by a root that is not known here', moment)
+    if (!row) return failed(state, 'the intermediate certificate was signed by an unknown root', moment)
     if (!facts.uris.includes(`spiffe://${trustDomain}`) || facts.notAfterMs <= moment.nowMs) {
-      return failed(state, `the intermediate certificate is not valid now for "${trustDomain}"`, moment)
+      return failed(state, `the intermediate certificate is not currently valid for "${trustDomain}"`, moment)
     }
     if (maxPathLength(new X509Certificate(row.RootCert)) === 0) return failed(state, ROOT_WITHOUT_INTERMEDIATES, moment)
     if (!row.Active && hasIntermediateUnder(state, row.ID, moment.nowMs)) return failed(state, INACTIVE_ROOT, moment)
@@ -284,13 +294,13 @@ function intermediateCame(state: SecondaryCA, pem: string, moment: Moment): Step
 }
 
 const LATE =
-  "half of the new intermediate certificate's life was over when it came: the clock here is ahead of the primary's, or the root ends soon"
+  "the new intermediate certificate was already past half of its lifetime on arrival: the local clock is ahead of the primary's, or the root expires soon"
 const INACTIVE_ROOT = 'the primary signed the intermediate certificate with a root that is not its active one'
 const ROOT_WITHOUT_INTERMEDIATES =
   'the root certificate of the primary allows no intermediate CA (pathlen:0): set another one there with "hanse connect ca set-config"'
 const NOTHING_UNDER_WAY = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
-/** The new intermediate is in force. Leafs of the old one live on: their root is kept for twice their life. */
+/** Activates the new intermediate. Leaves from the old one stay valid: their root is kept for twice the leaf TTL. */
 function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment): Step<SecondaryCA> {
   const { nowMs } = moment
   const rootId = state.authority?.rootId ?? ''
@@ -299,7 +309,7 @@ function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment)
   const expiresMs = oldRoot ? notAfterMs(oldRoot.RootCert) : Number.POSITIVE_INFINITY
   const until = Math.min(nowMs + 2 * state.configuration.settings.leafTtlMs, expiresMs)
   const pruneAtMs = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
-  // A primary whose clock is ahead signs what is not valid here yet: another one is not asked for at once.
+  // If the primary's clock is ahead, the intermediate is not valid here yet. Do not request another immediately.
   const { fromMs, renewAtMs, untilMs } = lifeOf(state)
   const retryAtMs = fromMs > nowMs ? nowMs + RETRY.maxMs : 0
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)
@@ -309,14 +319,15 @@ function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment)
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
   if (cameLate) effects.push({ kind: 'log', level: 'warn', text: LATE })
   if (rootId === activeOf(state.primaryRoots)?.ID) return also(effects, consider(next, moment))
-  // Better than none, but not the goal: the next attempt backs off like any other retry.
+  // An intermediate under an inactive root is better than none, but must be replaced. The next attempt backs off like
+  // any other retry.
   return also(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT, moment))
 }
 
 function configure(state: SecondaryCA, asked: CAConfiguration, requestId: number, moment: Moment): Step<SecondaryCA> {
   const checked = checkConfiguration(asked)
   if (checked.settings.given) {
-    throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey are set in the primary datacenter' })
+    throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey can only be set in the primary datacenter' })
   }
   const renewNow = state.renewNow || !sameKey(state.configuration.settings, checked.settings)
   const next = { ...withConfiguration(state, checked, moment.nowMs), renewNow }
@@ -331,10 +342,10 @@ function tick(state: SecondaryCA, moment: Moment): Step<SecondaryCA> {
   return also(effects, consider(next, moment))
 }
 
-/** When the next `tick` has something to do; undefined: not before another input. Wall time in milliseconds. */
+/** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
 export function secondaryWakeAtMs(state: SecondaryCA): number | undefined {
   const { authority } = state
-  // What a chain ends with is our own intermediate: it has a time of its own.
+  // The last certificate in the chain is the local intermediate, which has its own renewal time.
   const crossed = authority?.chain.filter((pem) => pem !== authority.signer.certPem) ?? []
   const times = [...Object.values(state.pruneAtMs), ...crossed.map(notAfterMs)]
   if (state.primaryRoots.length > 0) {

@@ -214,7 +214,7 @@ export class Inbound {
         if (this.#ruleset && authorizeRequest(this.#ruleset, call.caller, normalized(request).request)) return true
         // The query string may contain secrets.
         const [path] = request.target.split('?', 1)
-        refused('permission', `"${caller}" is not allowed to request ${request.method} ${JSON.stringify(path)}`)
+        refused('permission', `"${call.caller}" is not allowed to request ${request.method} ${JSON.stringify(path)}`)
         return false
       },
       onError: (error) => refused('application', messageOf(error)),
