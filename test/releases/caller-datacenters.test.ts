@@ -1,12 +1,12 @@
 /**
- * Intentions about callers of one datacenter, and a datacenter of an earlier release, which does not know such.
+ * Intentions that match on the caller's datacenter, federated with a release that does not support them.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { readEachOther } from '../support/datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
-import { RELEASES, unpackRelease } from './released.ts'
+import { RELEASES, supportsEnvoy, unpackRelease } from './released.ts'
 
 const bed = new TestBed()
 after(() => bed.stop())
@@ -16,7 +16,7 @@ const sources = (action: string) => [
   { Name: 'web', Action: 'allow' },
 ]
 
-for (const release of RELEASES) {
+for (const release of RELEASES.filter((each) => !supportsEnvoy(each))) {
   test(`a datacenter of ${release} that joins denies such callers, and from then on no new one can be written`, async (context) => {
     const serverProgram = unpackRelease(release, bed.root)
     const gateway = await bed.address()

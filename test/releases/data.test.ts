@@ -1,4 +1,4 @@
-/** What users stored with an earlier release opens in this one, whole: their data directory, and their snapshots. */
+/** This release opens the data directories and snapshots of earlier releases without losing data. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,7 +7,7 @@ import { after, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { HANSE, Programs } from '../support/programs.ts'
 import { fill, shown } from './everything.ts'
-import { RELEASES, unpackRelease } from './released.ts'
+import { RELEASES, type Release, supportsEnvoy, unpackRelease } from './released.ts'
 import { Place } from './server.ts'
 import { missing } from './whole.ts'
 
@@ -18,27 +18,32 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** Services of the agent itself come into the catalog a moment after it serves. */
-const isWhole = (place: Place, before: ReadonlyMap<string, unknown>) =>
-  eventually('everything is there', async () => assert.deepEqual(missing(before, await shown(place.client)), []), {
-    timeoutMs: 15_000,
-    pollMs: 250,
-  })
+/** Polls, because the agent syncs its own services to the catalog shortly after it starts serving. */
+const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unknown>) =>
+  eventually(
+    'everything is there',
+    async () => assert.deepEqual(missing(before, await shown(place.client, release)), []),
+    {
+      timeoutMs: 15_000,
+      pollMs: 250,
+    },
+  )
 
 for (const release of RELEASES) {
   test(`everything that a server of ${release} holds is there in this release, and restored from its snapshot`, async () => {
     const place = await Place.make(join(folder, `data-${release}`))
     const earlier = await place.start(programs, `a server of ${release}`, unpackRelease(release, folder))
     await fill(place.client, release)
-    const before = await shown(place.client)
+    const before = await shown(place.client, release)
+    if (supportsEnvoy(release)) assert.match(JSON.stringify(before.get('/v1/health/connect/shop')), /"240\.0\.0\.\d+"/)
     const { body: snapshot } = await place.client.request('GET', '/v1/snapshot')
     await earlier.stop()
 
     const current = await place.start(programs, 'a server of this release', HANSE)
-    await isWhole(place, before)
+    await isWhole(place, release, before)
     await current.stop()
     if (release === '77d8d88') {
-      // Its names were stored anew, so it has to say that it is too old.
+      // The upgrade migrated the stored names, so the earlier release must reject the data directory.
       await assert.rejects(
         place.start(programs, 'the earlier release again', unpackRelease(release, folder)),
         /Start the version of Hanse that wrote it/,
@@ -48,9 +53,9 @@ for (const release of RELEASES) {
     // The agent's own services are in its data directory and not in the snapshot, so only the store is lost.
     rmSync(join(place.directory, 'data', 'store'), { recursive: true })
     await place.start(programs, 'a server of this release without its store', HANSE)
-    assert.notDeepEqual(missing(before, await shown(place.client)), [])
+    assert.notDeepEqual(missing(before, await shown(place.client, release)), [])
     const { status, body } = await place.client.request('PUT', '/v1/snapshot', { body: snapshot })
     assert.equal(status, 200, body.toString())
-    await isWhole(place, before)
+    await isWhole(place, release, before)
   })
 }

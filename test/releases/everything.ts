@@ -1,18 +1,19 @@
 /**
- * Everything that a datacenter holds, as requests to its HTTP API that any release takes, and the questions that show it.
+ * Writes every kind of stored object through the HTTP API of any release, and reads all of it back.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import type { Release } from './released.ts'
+import { fillMesh, MESH_PATHS } from './mesh-data.ts'
+import { type Release, supportsEnvoy } from './released.ts'
 
 type Write = readonly [method: string, path: string, body: unknown]
 
 const ID = (digit: string) => `${digit.repeat(8)}-aaaa-4aaa-8aaa-${digit.repeat(12)}`
 const SESSION_CHECKS = ['serfHealth']
 
-/** A name in Greek, which ends in a letter whose small form depends on its place, and one that shouts. */
+/** Names that end in a Greek sigma, whose lower-case form depends on its position in the word. */
 const GREEK = 'Νίκος'
 const GREEK_SERVICE = 'λόγος'
 
@@ -175,7 +176,7 @@ function writes(release: Release): Write[] {
   ]
 }
 
-/** What releases from dcb3d7b on can hold. */
+/** Objects that are supported since dcb3d7b. */
 function writesOfLaterReleases(): Write[] {
   return [
     [
@@ -193,12 +194,13 @@ function writesOfLaterReleases(): Write[] {
   ]
 }
 
-/** Gives the datacenter all that it can hold, with a key that is locked. */
+/** Writes every kind of object that the release supports, including a locked key. */
 export async function fill(client: HttpClient, release: Release): Promise<void> {
   for (const [method, path, body] of writes(release)) {
     const { status, body: answer } = await client.request(method, path, { body })
     if (status !== 200) throw new Error(`${release}: ${method} ${path} ${JSON.stringify(body)}: ${status} ${answer}`)
   }
+  if (supportsEnvoy(release)) await fillMesh(client)
   const session = { Name: 'lock', Node: 'n1', NodeChecks: SESSION_CHECKS, Behavior: 'release', LockDelay: '1s' }
   const { ID: id } = Object(await client.json('PUT', '/v1/session/create', { body: session }))
   await client.json('PUT', `/v1/kv/locks/leader?acquire=${id}`, { body: 'n1' })
@@ -221,7 +223,7 @@ const LISTS = [
   '/v1/query',
   ...[...new Set(KINDS)].map((kind) => `/v1/config/${kind}`),
 ]
-/** Lists that leave out a part of what they list → the field by which each is asked for. */
+/** Lists that omit fields, each with the path and the ID field for reading a complete item. */
 const IN_DETAIL = {
   '/v1/acl/policies': ['/v1/acl/policy/', 'ID'],
   '/v1/acl/roles': ['/v1/acl/role/', 'ID'],
@@ -229,14 +231,15 @@ const IN_DETAIL = {
   '/v1/acl/auth-methods': ['/v1/acl/auth-method/', 'Name'],
 } as const
 
-/** Everything that the API shows, by the question that it answers. A question that a release does not know is left out. */
-export async function shown(client: HttpClient): Promise<Map<string, unknown>> {
+/** Reads all the data written for `release`, keyed by API path. Paths that the server does not support are omitted. */
+export async function shown(client: HttpClient, release: Release): Promise<Map<string, unknown>> {
   const answers = new Map<string, unknown>()
   const ask = async (path: string) => {
     const { status, body } = await client.request('GET', path)
     if (status === 200) answers.set(path, JSON.parse(body.toString()))
   }
   for (const path of LISTS) await ask(path)
+  for (const path of supportsEnvoy(release) ? MESH_PATHS : []) answers.set(path, await client.json('GET', path))
   for (const name of Object.keys(Object(answers.get('/v1/catalog/services')))) {
     await ask(`/v1/health/service/${encodeURIComponent(name)}`)
   }

@@ -1,5 +1,5 @@
 /**
- * Releases that users run: their source from the history of this checkout, with its packages, ready to be started.
+ * Unpacks earlier releases from the git history, so that tests can run them with this checkout's packages.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
@@ -7,15 +7,18 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-/** A release as `git archive` writes it, with room to grow. */
+/** Limit on the output of `git archive`. */
 const MAX_ARCHIVE_BYTES = 268_435_456
 
-/** The commits that were released, the oldest first. */
-export const RELEASES = ['77d8d88', 'dcb3d7b'] as const
+/** The released commits, oldest first. All of them report version 0.1.0. */
+export const RELEASES = ['77d8d88', 'dcb3d7b', '1fa59881'] as const
 export type Release = (typeof RELEASES)[number]
 
+/** Checks whether a release supports Envoy, pods, and intentions that match on the caller's datacenter. */
+export const supportsEnvoy = (release: Release): boolean => RELEASES.indexOf(release) >= RELEASES.indexOf('1fa59881')
+
 /**
- * Puts a release below `folder`.
+ * Unpacks a release into a subdirectory of `folder`.
  *
  * @returns the path of its `hanse` command
  */
@@ -32,5 +35,10 @@ export function unpackRelease(release: string, folder: string): string {
   const archive = execFileSync('git', ['archive', release], { cwd: ROOT, maxBuffer: MAX_ARCHIVE_BYTES })
   execFileSync('tar', ['-x', '-C', place], { input: archive })
   symlinkSync(join(ROOT, 'node_modules'), join(place, 'node_modules'))
+  // Releases with Envoy support generate the Envoy API definitions at install time.
+  if (existsSync(join(place, 'scripts', 'envoy-messages.mjs'))) {
+    const script = "await (await import('./scripts/envoy-messages.mjs')).ensureEnvoyMessages()"
+    execFileSync(process.execPath, ['--input-type=module', '--eval', script], { cwd: place })
+  }
   return program
 }
