@@ -18,7 +18,7 @@ const NS_PER_MS = 1e6
 export const MIN_LEAF_TTL_MS = HOUR_MS
 /** An intermediate is renewed halfway through its lifetime, and leaves must not outlive it. */
 const INTERMEDIATE_PER_LEAF = 3
-/** X.509 dates end in the year 9999; nobody needs more than 100 years. */
+/** X.509 dates end in the year 9999; 100 years is enough for any TTL. */
 const MAX_TTL_MS = 100 * 8760 * HOUR_MS
 const EC_BITS = [224, 256, 384, 521]
 const RSA_BITS = [2048, 4096]
