@@ -1,5 +1,5 @@
 /**
- * The frame around every page: the datacenter, the pages, the user; and which page an address leads to.
+ * The application shell (datacenter selector, navigation and account) and the router that maps URLs to pages.
  */
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
@@ -42,7 +42,7 @@ export function Frame() {
   return (
     <>
       <a class="skip" href="#page">
-        Go to the page
+        Skip to content
       </a>
       <header class="side">
         <DatacenterMenu />
@@ -81,7 +81,7 @@ export function Frame() {
 
 function CurrentPage() {
   const at = address.value
-  // A parameter that changes is no other page.
+  // A change of query parameters does not remount the page.
   const key = [at.datacenter, at.page, ...at.names].join('/')
   const page = useMemo(() => pageOf(at), [key])
   return <Fragment key={key}>{page}</Fragment>
@@ -98,7 +98,7 @@ function pageOf({ datacenter, page, names, query }: Address) {
         return <InstancePage datacenter={datacenter} service={first} node={node} id={id} tab={part} />
       }
       return <ServicePage datacenter={datacenter} service={first} tab={second} />
-    // Consul's address of the routing of a name that is no service.
+    // Consul's URL for the routing of a name that is not a registered service.
     case 'routing-config':
       return <ServicePage datacenter={datacenter} service={first} tab="routing" />
     case 'nodes':
@@ -128,10 +128,10 @@ function pageOf({ datacenter, page, names, query }: Address) {
       return <SettingsPage datacenter={datacenter} />
     default:
       return (
-        <Page title="There is no such page" datacenter={datacenter}>
-          <Notice title={`Nothing is at "${page}"`}>
+        <Page title="Page not found" datacenter={datacenter}>
+          <Notice title={`There is no page named "${page}"`}>
             <p>
-              <a href={pathTo(datacenter, 'federation')}>Go to the federation</a>
+              <a href={pathTo(datacenter, 'federation')}>Go to the federation overview</a>
             </p>
           </Notice>
         </Page>

@@ -1,5 +1,5 @@
 /**
- * The web interface: draws the frame and follows the address.
+ * Entry point of the web UI: renders the application shell and starts client-side routing.
  */
 import { render } from 'preact'
 import { Frame } from './frame.tsx'

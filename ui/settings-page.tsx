@@ -1,15 +1,15 @@
 /**
- * The settings of this browser, changed at once.
+ * The settings page. Changes apply immediately and only to this browser.
  */
 import { Page } from './parts/parts.tsx'
 import { type Colours, choose, settings } from './server/settings.ts'
 
-const COLOURS: Readonly<Record<Colours, string>> = { system: 'As the system', light: 'Light', dark: 'Dark' }
+const COLOURS: Readonly<Record<Colours, string>> = { system: 'System', light: 'Light', dark: 'Dark' }
 
 export function SettingsPage({ datacenter }: { readonly datacenter: string }) {
   return (
     <Page title="Settings" datacenter={datacenter}>
-      <p class="soft">They are kept in this browser and change nothing for others.</p>
+      <p class="soft">These settings are stored in this browser and do not affect other users.</p>
       <LiveSetting />
       <ColoursSetting />
     </Page>
@@ -30,7 +30,7 @@ function LiveSetting() {
         Show changes as they happen
       </label>
       <p class="soft" id="live-hint">
-        Without them a page shows what was so when you opened it, or last changed something here.
+        When this is off, a page only refreshes when you open it or make a change.
       </p>
     </section>
   )

@@ -1,19 +1,19 @@
 /**
- * What the rest of Hanse sees of gossip: pools, members, events, options. Types only.
+ * The public gossip types: pools, members, events and options.
  *
- * A pool lives in the gossip thread; the main thread holds a mirror of its members and sends it requests.
+ * A pool runs in the gossip worker thread. The main thread holds a mirror of its members and sends it requests.
  */
 import type { Duplex } from 'node:stream'
 import type { Logger, Metrics } from '#base'
 import type { GossipTiming, TimingProfile } from './pool/timing.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 
-/** The pools of a datacenter: `lan` has all its agents, `wan` has the servers of all datacenters. */
+/** The gossip pools: `lan` has a datacenter's agents, and `wan` has the servers of all datacenters. */
 export type PoolName = 'lan' | 'wan'
-/** What Serf says of a member; `left` went in order and `failed` did not. `none` is Serf's word for unknown. */
+/** A member's Serf status. `left` means a graceful leave, `failed` an ungraceful one, and `none` unknown. */
 export type MemberStatus = 'none' | 'alive' | 'leaving' | 'left' | 'failed'
 
-/** One node of a pool as `consul members` lists it, with the versions of the protocols that it speaks. */
+/** A pool member as listed by `consul members`, with its supported protocol versions. */
 export interface Member {
   readonly name: string
   /** IP address, without port. */
@@ -29,19 +29,19 @@ export interface Member {
   readonly delegateCur: number
 }
 
-/** What happened to members, in Serf's words; `member-reap` means that a gone member is forgotten. */
+/** Serf's member event types. `member-reap` means that a left or failed member has been removed from the list. */
 export type MemberEventType = 'member-join' | 'member-leave' | 'member-failed' | 'member-update' | 'member-reap'
 
 /**
- * What kept two nodes apart:
+ * The configuration mismatch that prevents two nodes from joining:
  * - `encryption-key`: both encrypt, with different keys
- * - `encryption-missing-here` / `encryption-missing-there`: only the other side encrypts / only we do
- * - `datacenter-name`: another server claims a WAN name of our datacenter
- * - `wrong-datacenter`: a LAN join with a node of another datacenter
- * - `another-ca`: a LAN join with a server that trusts none of the CAs that we trust
- * - `not-a-server`: a WAN member without a server's tags
- * - `node-id`: two LAN nodes with one node ID, or one name at two addresses
- * - `address-not-allowed`: a node outside of the networks that members may be in
+ * - `encryption-missing-here` / `encryption-missing-there`: only the peer encrypts / only this node does
+ * - `datacenter-name`: another server claims a WAN name in this datacenter
+ * - `wrong-datacenter`: a LAN join with a node from another datacenter
+ * - `another-ca`: a LAN join with a server that has no trusted CA in common with this one
+ * - `not-a-server`: a WAN member without server tags
+ * - `node-id`: two LAN nodes with the same node ID, or the same name at two addresses
+ * - `address-not-allowed`: a node outside the allowed CIDRs
  */
 export type MismatchKind =
   | 'encryption-key'
@@ -54,7 +54,7 @@ export type MismatchKind =
   | 'node-id'
   | 'address-not-allowed'
 
-/** Tells what keeps a node out of the pool, so that the user learns which setting to change. */
+/** Reports why a node cannot join the pool, so that the user knows which setting to change. */
 export interface MismatchEvent {
   readonly type: 'mismatch'
   readonly kind: MismatchKind
@@ -63,13 +63,13 @@ export interface MismatchEvent {
   readonly detail: string
 }
 
-/** Tells that something happened to one or several members, which are shown as they are now. */
+/** A change to one or more members, with their current state. */
 export interface MemberEvent {
   readonly type: MemberEventType
   readonly members: readonly Member[]
 }
 
-/** A user event that has reached this node; `ltime` is its Lamport time. */
+/** A user event received by this node; `ltime` is its Lamport time. */
 export interface UserEvent {
   readonly type: 'user'
   readonly name: string
@@ -78,7 +78,7 @@ export interface UserEvent {
   readonly coalesce: boolean
 }
 
-/** A question that another node asks all members. */
+/** A Serf query received from another node. */
 export interface QueryEvent {
   readonly type: 'query'
   readonly name: string
@@ -87,17 +87,17 @@ export interface QueryEvent {
   readonly from: string
 }
 
-/** What listeners of a pool are told. */
+/** The events delivered to a pool's listeners. */
 export type GossipEvent =
   | MemberEvent
   | UserEvent
-  /** `respond` answers the asker; at most once, at most 1024 bytes encoded. */
+  /** `respond` may be called at most once, with at most 1024 bytes after encoding. */
   | (QueryEvent & { respond(payload: Buffer): void })
   | MismatchEvent
 
-/** What the members of a pool answered to a keyring operation, summed up. */
+/** The aggregated responses of a pool's members to a keyring operation. */
 export interface KeyringResult {
-  /** Node → what it said, where it said something. */
+  /** Messages by node name, for nodes that returned one. */
   readonly messages: Readonly<Record<string, string>>
   /** Base64 key → number of nodes that hold it. */
   readonly keys: Readonly<Record<string, number>>
@@ -108,7 +108,9 @@ export interface KeyringResult {
   readonly error?: string
 }
 
-/** Changes the gossip encryption keys of all members; a new key is installed, then used, then the old one removed. */
+/**
+ * Manages the gossip encryption keys of all members. To rotate: install the new key, use it, then remove the old one.
+ */
 export interface KeyOperations {
   list(options?: { relayFactor?: number }): Promise<KeyringResult>
   /** @param key - base64 of 16, 24 or 32 bytes */
@@ -117,47 +119,47 @@ export interface KeyOperations {
   remove(key: string, options?: { relayFactor?: number }): Promise<KeyringResult>
 }
 
-/** Which members a query is for, and how long answers are waited for. */
+/** A query's member filters and timeout. */
 export interface QueryOptions {
   readonly filterNodes?: readonly string[]
   /** Tag name → regular expression (unanchored). */
   readonly filterTags?: Readonly<Record<string, string>>
   readonly wantAck?: boolean
-  /** Copies of each answer through other members, 0 to 5. */
+  /** Number of other members that relay a copy of each response, 0 to 5. */
   readonly relayFactor?: number
   readonly timeoutMs?: number
 }
 
-/** The names of the members that confirmed a query, and the answers that came in time. */
+/** The members that acknowledged a query, and the responses received before the timeout. */
 export interface QueryResult {
   readonly acks: readonly string[]
   readonly responses: readonly { readonly from: string; readonly payload: Buffer }[]
 }
 
-/** How many of the given addresses could be joined, and why the others could not. */
+/** The number of addresses joined, and the errors for the others. */
 export interface JoinResult {
   readonly joined: number
   readonly errors: readonly string[]
 }
 
-/** A pool as the main thread uses it: requests go to the gossip thread, and members are read from a local copy. */
+/** The main thread's handle to a pool: requests go to the gossip thread, and members are read from a local mirror. */
 export interface GossipPool {
   readonly name: PoolName
   readonly localName: string
   readonly bindAddress: string
-  /** The port that was bound; also when 0 was asked for. */
+  /** The bound port, even if port 0 was requested. */
   readonly port: number
   readonly encrypted: boolean
-  /** A mirror kept on the main thread, ourselves included: the same list until something changes. */
+  /** All members including this node, from the mirror. Returns the same array until something changes. */
   members(): readonly Member[]
-  /** One of them, by its exact name. */
+  /** Looks up a member by its exact name. */
   member(name: string): Member | undefined
   /**
-   * @param addresses - "host", "host:port" or "name/host:port"; through gateways "*.dc1/192.0.2.2:8302"
+   * @param addresses - "host", "host:port" or "name/host:port"; through mesh gateways, "*.dc1/192.0.2.2:8302"
    * @param options.ignoreOld - do not replay user events from before the join
    */
   join(addresses: readonly string[], options?: { ignoreOld?: boolean }): Promise<JoinResult>
-  /** Says goodbye and waits until others know; the pool still answers until shutdown(). */
+  /** Leaves gracefully and waits for the leave to propagate. The pool responds until shutdown(). */
   leave(): Promise<void>
   /** @throws HanseError GOSSIP_UNKNOWN_NODE */
   forceLeave(name: string, options?: { prune?: boolean }): Promise<void>
@@ -167,39 +169,39 @@ export interface GossipPool {
   userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void>
   query(name: string, payload: Buffer, options?: QueryOptions): Promise<QueryResult>
   readonly keys: KeyOperations
-  /** Our own network coordinate, at most a second old. */
+  /** This node's network coordinate, at most a second old. */
   coordinate(): Coordinate
-  /** The coordinate that a member last sent us. */
+  /** The last coordinate received from a member. */
   coordinateOf(name: string): Coordinate | undefined
   stats(): Promise<Readonly<Record<string, string>>>
   /** Returns a function that removes the listener. */
   on(listener: (event: GossipEvent) => void): () => void
 }
 
-/** Carries WAN gossip between datacenters through mesh gateways; the main thread owns the certificates for it. */
+/** Tunnels WAN gossip through mesh gateways. It runs on the main thread, which has the TLS certificates. */
 export interface WanCarrier {
-  /** Best effort, as a datagram. */
+  /** Best effort, like UDP. */
   sendPacket(node: string, datacenter: string, bytes: Uint8Array): void
-  /** A stream for one exchange with that server; node "*" is any server of the datacenter. */
+  /** Opens a stream for one exchange with a server. Node "*" means any server in the datacenter. */
   exchange(node: string, datacenter: string): Promise<Duplex>
 }
 
-/** Where a pool listens, what address others are told, and with which tags this node appears. */
+/** A pool's bind address, advertise address and tags. */
 export interface PoolOptions {
   readonly bindAddress: string
-  /** 0 picks a free one, the same for UDP and TCP. */
+  /** 0 picks a free port, the same for UDP and TCP. */
   readonly bindPort: number
   readonly advertiseAddress?: string
   readonly advertisePort?: number
   readonly tags: Readonly<Record<string, string>>
-  /** Networks ("10.0.0.0/8") that members may be in and gossip may come from; none or absent: all. */
+  /** Allowed CIDRs ("10.0.0.0/8") for members and gossip traffic; empty or absent allows all. */
   readonly allowedNetworks?: readonly string[]
   /** Defaults to the pool's own profile. */
   readonly profile?: TimingProfile
   readonly timing?: Partial<GossipTiming>
 }
 
-/** Who this node is, and the pools that it takes part in. */
+/** This node's identity and the pools that it joins. */
 export interface GossipOptions {
   readonly nodeName: string
   readonly datacenter: string
@@ -209,25 +211,25 @@ export interface GossipOptions {
   readonly wan?: PoolOptions & { readonly carrier?: WanCarrier }
   /** Base64 keys, primary first. A keyring file in `dataDir` takes precedence. Absent: no encryption. */
   readonly keyrings?: { readonly lan?: readonly string[]; readonly wan?: readonly string[] }
-  /** Keyrings and the members that were known are kept in `<dataDir>/serf/`. Absent: nothing is kept. */
+  /** Keyrings and known members are persisted in `<dataDir>/serf/`. If absent, nothing is persisted. */
   readonly dataDir?: string
-  /** Keyrings are neither read from `dataDir` nor kept there: each start begins with `keyrings`. */
+  /** Do not read or write keyring files, so that every start uses `keyrings`. */
   readonly disableKeyringFile?: boolean
   readonly rejoinAfterLeave?: boolean
   readonly log?: Logger
   readonly metrics?: Metrics
 }
 
-/** The pools of this node and the thread that they run in. */
+/** This node's gossip pools and their worker thread. */
 export interface Gossip {
   readonly lan: GossipPool
   readonly wan?: GossipPool
-  /** WAN bytes that arrived on the TLS port: exactly one datagram. */
+  /** Delivers one WAN packet that arrived on the TLS port. */
   receiveWanPacket(bytes: Uint8Array): void
-  /** A WAN stream that arrived on the TLS port; it is ended when the exchange is over. */
+  /** Delivers a WAN stream that arrived on the TLS port. It is closed after the exchange. */
   acceptWanStream(stream: Duplex): void
-  /** Resolves when the thread has ended: with undefined after shutdown(), else with the reason. Never rejects. */
+  /** Resolves when the thread has exited: with undefined after shutdown(), otherwise with the reason. Never rejects. */
   readonly ended: Promise<string | undefined>
-  /** Closes sockets and ends the thread. Without leave() before it, others see us fail. */
+  /** Closes the sockets and stops the thread. Without a prior leave(), other members see this node as failed. */
   shutdown(): Promise<void>
 }

@@ -1,16 +1,16 @@
 /**
- * What can be wrong with gossip: bytes from outside, requests from the user, the files it keeps.
+ * Gossip errors: invalid network input, invalid requests, and file problems.
  */
 import { errorTable } from '#base'
 
 export const gossipError = errorTable({
   GOSSIP_PACKET: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Read gossip packet: ${reason}`,
+    message: ({ reason }: { reason: string }) => `Failed to read a gossip packet: ${reason}`,
   },
   GOSSIP_STREAM: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Read gossip stream: ${reason}`,
+    message: ({ reason }: { reason: string }) => `Failed to read a gossip stream: ${reason}`,
   },
   GOSSIP_UNDECRYPTABLE: {
     status: 400,
@@ -18,30 +18,32 @@ export const gossipError = errorTable({
   },
   GOSSIP_KEY: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Read gossip encryption key: ${reason}`,
-    hint: () => 'make one with: hanse keygen',
+    message: ({ reason }: { reason: string }) => `Invalid gossip encryption key: ${reason}`,
+    hint: () => 'generate one with: hanse keygen',
   },
   GOSSIP_KEYRING_FILE: {
     status: 500,
-    message: ({ path, reason }: { path: string; reason: string }) => `Read gossip keyring "${path}": ${reason}`,
-    hint: () => 'the file is a JSON array of base64 keys, the primary key first; repair it or remove it',
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `Failed to read gossip keyring "${path}": ${reason}`,
+    hint: () => 'the file must be a JSON array of base64 keys with the primary key first; fix it or delete it',
   },
   GOSSIP_DATA_DIR: {
     status: 500,
-    message: ({ path, reason }: { path: string; reason: string }) => `Keep gossip files in "${path}": ${reason}`,
-    hint: () => 'give the user of this process write access, or choose another data_dir',
+    message: ({ path, reason }: { path: string; reason: string }) =>
+      `Failed to store gossip files in "${path}": ${reason}`,
+    hint: () => "give this process's user write access, or choose another data_dir",
   },
   GOSSIP_BIND: {
     status: 500,
     message: ({ pool, address, reason }: { pool: string; address: string; reason: string }) =>
-      `Listen for ${pool} gossip on "${address}": ${reason}`,
+      `Failed to listen for ${pool} gossip on "${address}": ${reason}`,
     hint: ({ pool }: { pool: string; address: string; reason: string }) =>
       `choose another address or port: ports.serf_${pool.toLowerCase()}, bind_addr`,
   },
   GOSSIP_ADVERTISE: {
     status: 500,
     message: ({ pool, address }: { pool: string; address: string }) =>
-      `Advertise ${pool} gossip address "${address}": not an IP address that others can reach`,
+      `Cannot advertise ${pool} gossip address "${address}": not an IP address that other nodes can reach`,
     hint: () => 'set advertise_addr to an address of this machine',
   },
   GOSSIP_UNKNOWN_NODE: {

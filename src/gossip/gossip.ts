@@ -1,5 +1,6 @@
 /**
- * Gossip as the main thread sees it: starts the thread, mirrors the members, sends requests, carries WAN bytes.
+ * The main thread's side of gossip: starts the worker thread, mirrors the members, sends requests and relays WAN
+ * traffic.
  */
 import type { Duplex } from 'node:stream'
 import { Worker } from 'node:worker_threads'
@@ -20,11 +21,11 @@ import {
 } from './thread-messages.ts'
 import { WanStreams } from './wan/wan-streams.ts'
 
-/** Most requests that wait for the thread; further ones are refused. */
+/** Maximum number of requests in flight to the thread; further ones are rejected. */
 export const MAX_PENDING_REQUESTS = 10_000
 
 /**
- * Starts gossip in a thread of its own and waits until its ports are bound.
+ * Starts gossip in a worker thread and waits until its ports are bound.
  *
  * @throws HanseError GOSSIP_BIND, GOSSIP_ADVERTISE, GOSSIP_KEY, GOSSIP_KEYRING_FILE, GOSSIP_TAGS_TOO_LONG
  */
@@ -33,9 +34,9 @@ export async function startGossip(options: GossipOptions): Promise<Gossip> {
   return client.start()
 }
 
-/** The thread makes little garbage; without a limit the runtime sets aside several times as much memory for it. */
+/** The thread allocates little; without this limit V8 reserves several times as much memory for it. */
 const YOUNG_GENERATION_MB = 3
-/** Warnings per pool in ten seconds. */
+/** Maximum number of warnings per pool in ten seconds. */
 const MAX_WARNINGS = 16
 
 interface Pending {
@@ -78,7 +79,7 @@ class ThreadClient {
         this.#fail(messageOf(thrown))
         reject(thrown)
       })
-      this.#worker.on('exit', () => this.#fail('its thread has ended'))
+      this.#worker.on('exit', () => this.#fail('its thread has exited'))
     })
   }
 
@@ -102,11 +103,11 @@ class ThreadClient {
     }
   }
 
-  // The pools' first members arrive before `ready` does.
+  // Buffers messages that arrive before `ready`, such as the pools' first members.
   readonly #early: FromThread[] = []
   #readyYet = false
 
-  /** Any host can cause a warning with each packet, so each one is logged at most once per interval and peer. */
+  /** Any host can trigger a warning with every packet, so each warning is logged at most once per interval and peer. */
   #log({ pool, level, message, fields }: FromThread & { kind: 'log' }): void {
     const log = (this.#options.log ?? silentLogger).named(`serf.${pool}`)
     if (level !== 'warn' && level !== 'error') {
@@ -165,7 +166,7 @@ class ThreadClient {
 
   #call(pool: PoolName, request: PoolRequest): Promise<PoolReply> {
     return new Promise((resolve, reject) => {
-      const reason = this.#pending.size >= MAX_PENDING_REQUESTS ? 'too many requests wait' : this.#stopped
+      const reason = this.#pending.size >= MAX_PENDING_REQUESTS ? 'too many pending requests' : this.#stopped
       if (reason !== undefined) return reject(gossipError('GOSSIP_STOPPED', { reason }))
       const id = this.#nextId++
       this.#pending.set(id, { resolve, reject })
@@ -209,7 +210,7 @@ function threadOptions(options: GossipOptions): ThreadOptions {
   return { nodeName, datacenter, nodeId, ...pools, keyrings, dataDir, disableKeyringFile, rejoinAfterLeave }
 }
 
-/** The carrier stays on this side: functions do not cross threads. */
+/** Strips the carrier, because functions cannot be passed to another thread. */
 function wanThreadOptions({ carrier, ...pool }: NonNullable<GossipOptions['wan']>): ThreadOptions['wan'] {
   return { ...pool, throughGateways: carrier !== undefined }
 }

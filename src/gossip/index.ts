@@ -1,10 +1,11 @@
 /**
- * gossip/: who is alive. SWIM, suspicion, Serf events and queries, keyring, coordinates; LAN and WAN pools.
+ * gossip/: membership and failure detection for the LAN and WAN pools. SWIM, suspicion, Serf events and queries,
+ * keyring and network coordinates.
  */
 export type * from './api.ts'
 export { gossipError } from './errors.ts'
 export { startGossip } from './gossip.ts'
-// The cores, for simulations and tests of whole pools.
+// The I/O-free protocol cores, exported for simulations and tests of whole pools.
 export type { Effect as PoolEffect } from './pool/effects.ts'
 export { hasOtherGossipKeys } from './pool/keyring-file.ts'
 export { MISMATCH_INTERVAL_MS } from './pool/mismatches.ts'

@@ -1,5 +1,5 @@
 /**
- * What is wrong in the federation, each with what to do; and the banner while the primary cannot be reached.
+ * The list of federation problems with their suggested fixes, and the banner shown while the primary is unreachable.
  */
 
 import { Mark } from '../parts/health.tsx'
@@ -10,7 +10,10 @@ import type { View } from './federation.ts'
 
 const SINCE = /unreachable since (\S+)$/
 
-/** Says on every page, whatever the token allows, that the primary is not reached, since when, and what fails meanwhile. */
+/**
+ * Shown on every page, regardless of the token's permissions: the primary is unreachable, since when, and what fails
+ * meanwhile.
+ */
 export function PrimaryBanner() {
   const since = SINCE.exec(lacking.value)?.[1]
   if (since === undefined) return null
@@ -18,17 +21,17 @@ export function PrimaryBanner() {
     <div class="banner critical">
       <p role="alert">
         <strong>
-          Datacenter {facts.datacenter} does not reach its primary, <bdi>{facts.primaryDatacenter}</bdi>.
+          Datacenter {facts.datacenter} cannot reach its primary, <bdi>{facts.primaryDatacenter}</bdi>.
         </strong>{' '}
-        Services go on with what is known here. Until it is back, changes of{' '}
+        Services continue to run with the local data. Until the primary is back, changes to{' '}
         {facts.accessControl
           ? 'intentions, config entries, policies, roles and global tokens'
           : 'intentions and config entries'}{' '}
-        are refused.
+        are rejected.
       </p>
-      {/* Outside of the alert: a screen reader would read each change aloud. */}
+      {/* Outside the alert, or a screen reader would announce every update of the time. */}
       <p class="soft">
-        It was lost <When at={since} />.
+        The connection was lost <When at={since} />.
       </p>
     </div>
   )
@@ -41,7 +44,7 @@ interface FederationProblem {
   readonly seenFrom: readonly string[]
 }
 
-/** Everything that any datacenter finds wrong; the same finding of several is told once. */
+/** Collects the problems from all datacenters, merging identical ones. */
 export function problemsIn(views: readonly View[]): readonly FederationProblem[] {
   const found = views.flatMap(({ from, live: { value } }) =>
     [...(value?.Problems ?? []), ...(value?.Datacenters.flatMap(({ Problems }) => Problems) ?? [])].map((problem) => ({
@@ -66,10 +69,10 @@ export function Problems({ problems }: { readonly problems: readonly FederationP
             <Mark health="critical" words={message} />
           </h3>
           <p>
-            <strong>What to do:</strong> {hint}
+            <strong>Suggested fix:</strong> {hint}
           </p>
           <p class="soft">
-            {code}, seen from {seenFrom.join(', ')}
+            {code}, reported by {seenFrom.join(', ')}
           </p>
         </li>
       ))}

@@ -1,5 +1,5 @@
 /**
- * What is known of the federation: the names of its datacenters, and how a server of each of them sees the others.
+ * Hooks for federation data: the datacenter names, and each datacenter's view of the others.
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
 import type { Health } from '../parts/health.tsx'
@@ -9,7 +9,7 @@ import { withQuery } from '../server/request.ts'
 
 const STATUS = '/v1/internal/federation-status'
 
-/** Follows the names of all datacenters: the primary, the server's own, then by name. */
+/** Watches the datacenter names: the primary first, then the local one, then the rest by name. */
 export function useDatacenters(): readonly string[] {
   const { value = [] } = useLive<readonly string[]>('/v1/catalog/datacenters')
   const rank = (name: string) => (name === facts.primaryDatacenter ? 0 : name === facts.datacenter ? 1 : 2)
@@ -19,18 +19,18 @@ export function useDatacenters(): readonly string[] {
   )
 }
 
-/** Follows the federation as the server sees it that the page comes from. */
+/** Watches the federation status of the server that serves the UI. */
 export function useOwnStatus(): Live<FederationStatus> {
   return useLive<FederationStatus>(STATUS)
 }
 
-/** How the federation is seen from one datacenter. */
+/** One datacenter's view of the federation. */
 export interface View {
   readonly from: string
   readonly live: Live<FederationStatus>
 }
 
-/** Follows how the federation is seen from each of its datacenters. */
+/** Watches every datacenter's view of the federation. */
 export function useViews(): readonly View[] {
   const names = useDatacenters()
   const paths = names.map((name) => (name === facts.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
@@ -38,7 +38,7 @@ export function useViews(): readonly View[] {
   return names.map((from, index) => ({ from, live: lives[index] ?? {} }))
 }
 
-/** How a datacenter sees itself; where it cannot be asked, how any other one sees it. */
+/** A datacenter's own status or, if it is unreachable, its status as seen by any other. */
 export function statusOf(name: string, views: readonly View[]): DatacenterStatus | undefined {
   const itselfFirst = views.toSorted((left, right) => Number(right.from === name) - Number(left.from === name))
   return itselfFirst.flatMap(({ live: { value, error } }) =>
@@ -46,7 +46,7 @@ export function statusOf(name: string, views: readonly View[]): DatacenterStatus
   )[0]
 }
 
-/** The health that the state of a datacenter means. */
+/** Maps a datacenter's state to a health value. */
 export function healthOfDatacenter(status: Pick<DatacenterStatus, 'State'> | undefined): Health {
   if (status === undefined) return 'unknown'
   if (status.State === 'ok') return 'passing'

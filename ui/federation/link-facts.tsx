@@ -1,5 +1,5 @@
 /**
- * All that is known of one link, a column for each direction.
+ * The details table of one link, with a column per direction.
  */
 import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'
@@ -11,21 +11,21 @@ import type { Direction, Link } from './directions.ts'
 import type { View } from './federation.ts'
 import { Copies, Gateways, serversOf } from './status-parts.tsx'
 
-/** Certificates that are told of each end: those that end next. */
+/** Number of certificates shown per datacenter, earliest expiry first. */
 const MAX_CERTIFICATES = 2
 
 export function LinkFacts({ link, views }: { readonly link: Link; readonly views: readonly View[] }) {
   const { directions, tookMs } = link
   const told = (tell: (status: DatacenterStatus) => ComponentChildren) => (direction: Direction) =>
-    direction.status === undefined ? <span class="soft">not known</span> : tell(direction.status)
+    direction.status === undefined ? <span class="soft">unknown</span> : tell(direction.status)
   const rows: readonly (readonly [string, (direction: Direction) => ComponentChildren])[] = [
     ['State', (direction) => <State direction={direction} />],
-    ['Round trip', () => (tookMs === undefined ? <span class="soft">not known</span> : msText(tookMs))],
-    ['Through its gateways', (direction) => <Traffic direction={direction} />],
-    ['Servers in gossip', told(serversOf)],
-    ['Mesh gateways there', told((status) => <Gateways status={status} />)],
-    ['Copied from there', told((status) => <Copies status={status} isDetailed />)],
-    ['Certificates ending next', ({ from }) => <Certificates view={views.find((view) => view.from === from)} />],
+    ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : msText(tookMs))],
+    ['Gateway traffic', (direction) => <Traffic direction={direction} />],
+    ['Servers (gossip)', told(serversOf)],
+    ['Remote mesh gateways', told((status) => <Gateways status={status} />)],
+    ['Replication', told((status) => <Copies status={status} isDetailed />)],
+    ['Next certificates to expire', ({ from }) => <Certificates view={views.find((view) => view.from === from)} />],
   ]
   return (
     <table class="aligned" aria-label={`Between ${directions[0].from} and ${directions[0].to}`}>
@@ -65,31 +65,31 @@ function State({ direction: { health, words, status } }: { readonly direction: D
             for <Lasting since={Since} />,{' '}
           </>
         )}
-        {OK ? `answered ${ageOf(LastSuccessSeconds)}` : LastError}
+        {OK ? `last response ${ageOf(LastSuccessSeconds)}` : LastError}
       </p>
     </>
   )
 }
 
 function Traffic({ direction: { traffic } }: { readonly direction: Direction }) {
-  if (traffic === undefined) return <span class="soft">not told by a gateway</span>
+  if (traffic === undefined) return <span class="soft">not reported by any gateway</span>
   const { Connections, SentPerSecond, ReceivedPerSecond } = traffic
   return (
     <>
-      {rateText(SentPerSecond)} there, {rateText(ReceivedPerSecond)} back
+      {rateText(SentPerSecond)} sent, {rateText(ReceivedPerSecond)} received
       <div class="soft">{amount(Connections, 'open connection')}</div>
     </>
   )
 }
 
 function ageOf(seconds: number | null): string {
-  if (seconds === null) return 'never yet'
+  if (seconds === null) return 'never'
   return seconds < 1 ? 'just now' : `${Math.round(seconds)} s ago`
 }
 
 function Certificates({ view }: { readonly view: View | undefined }) {
   const all = view?.live.value?.Certificates.filter(({ Active }) => Active) ?? []
-  if (all.length === 0) return <span class="soft">not known</span>
+  if (all.length === 0) return <span class="soft">unknown</span>
   return (
     <ul>
       {all.slice(0, MAX_CERTIFICATES).map((certificate) => (

@@ -1,6 +1,6 @@
 /**
- * The map: datacenters with their mesh gateways, and a line for each pair. The half of a line that begins at a datacenter is the
- * direction from there.
+ * The federation map: datacenters with their mesh gateways, and a line per pair. Each half of a line shows the
+ * direction from the datacenter that it touches.
  */
 import type { RefObject } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -11,20 +11,20 @@ import { type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
 import { type Halves, halvesBetween, type Point, placesFor, type Sizes, sizesFor } from './map-places.ts'
 
-/** With more datacenters than this their lines cross, and only the chosen one has words. */
+/** With more datacenters the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
 
 export interface LinkMapProps {
-  /** Each datacenter as it is best known. */
+  /** Each datacenter with its best available status. */
   readonly datacenters: readonly { readonly name: string; readonly status: DatacenterStatus | undefined }[]
-  /** The worst first. */
+  /** Sorted worst first. */
   readonly links: readonly Link[]
   readonly chosen: Link | undefined
   readonly onLink: (link: Link) => void
   readonly onDatacenter: ((name: string) => void) | undefined
 }
 
-/** Draws the federation. The list beside it says the same, and is there for the keyboard and for screen readers. */
+/** Draws the federation. The adjacent list has the same information for keyboard and screen reader users. */
 export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: LinkMapProps) {
   const drawing = useRef<SVGSVGElement>(null)
   const sizes = sizesFor(datacenters.length, useWidth(drawing))
@@ -40,7 +40,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
       viewBox={`0 0 ${sizes.width} ${sizes.height}`}
       aria-hidden="true"
     >
-      {/* What is drawn last is on top. */}
+      {/* Reversed, because SVG paints the last element on top. */}
       {links.toReversed().map((link) => (
         // biome-ignore lint/a11y: the list beside the map has a button for each link
         <g key={link.key} class={link === chosen ? 'link chosen' : 'link'} onClick={() => onLink(link)}>
@@ -52,7 +52,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
         <Label key={link.key} link={link} at={halvesOf(link).middle} />
       ))}
       {datacenters.map(({ name, status }) => (
-        // biome-ignore lint/a11y: the choice above the list has each datacenter
+        // biome-ignore lint/a11y: the selector above the list offers each datacenter
         <g key={name} onClick={() => onDatacenter?.(name)}>
           <title>{name}</title>
           <Place name={name} status={status} at={placeOf(name)} sizes={sizes} />
@@ -62,7 +62,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
   )
 }
 
-/** Follows how wide an element is without its padding, in pixels. */
+/** Tracks an element's content width in pixels. */
 function useWidth(element: RefObject<Element>): number {
   const [width, setWidth] = useState(0)
   useEffect(() => {
@@ -73,13 +73,13 @@ function useWidth(element: RefObject<Element>): number {
   return width
 }
 
-/** What is shown of a link on hover: where lines cross there is no room for it. */
+/** The link's tooltip, since there is no room for labels where lines cross. */
 function wordsOf({ directions, tookMs }: Link): string {
   const lines = directions.map(({ from, to, words }) => `${from} → ${to}: ${words}`)
   return [...lines, ...(tookMs === undefined ? [] : [`round trip ${msText(tookMs)}`])].join('\n')
 }
 
-/** The more a link carries, the wider its line: a pixel more for ten times as much, from 1 kB/s on. */
+/** Line width on a log scale: one more pixel per tenfold throughput above 1 kB/s. */
 const widthOf = (rate: number) => 1.5 + Math.min(5, Math.max(0, Math.log10(Math.max(rate, 1)) - 3))
 
 function Line({ link, halves }: { readonly link: Link; readonly halves: Halves }) {
@@ -100,7 +100,7 @@ function Line({ link, halves }: { readonly link: Link; readonly halves: Halves }
   )
 }
 
-/** The round-trip time on the line, and below it what the link carries. */
+/** Shows the round-trip time on the line, and the throughput below it. */
 function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }) {
   const rate = rateOf(link)
   if (link.health === 'critical') return null

@@ -1,5 +1,5 @@
 /**
- * The links between datacenters: a map, a list of them, the worst first, and all that is known of the one that is chosen.
+ * The links between datacenters: a map, a list sorted worst first, and the details of the selected link.
  */
 import { useRef } from 'preact/hooks'
 import { address, setParameter } from '../parts/address.ts'
@@ -12,12 +12,12 @@ import { LinkFacts } from './link-facts.tsx'
 import { LinkMap } from './link-map.tsx'
 import type { DatacenterCoordinates } from './round-trip.ts'
 
-/** More datacenters would not be readable on a map. */
+/** The map would be unreadable with more datacenters. */
 const MAX_DRAWN = 16
-/** From so many on, the list can be narrowed to the links of one datacenter. */
+/** With at least this many datacenters, the list can be filtered by datacenter. */
 const MANY = 4
 
-/** Which datacenter reaches which. What is chosen stands in the address. */
+/** Shows connectivity between datacenters. The selection is stored in the URL. */
 export function Links({ views }: { readonly views: readonly View[] }) {
   const { value: coordinates = [] } = useLive<readonly DatacenterCoordinates[]>('/v1/coordinate/datacenters')
   const links = linksOf(views, coordinates)
@@ -90,7 +90,7 @@ function Ends({ names, value, onChoose }: EndsProps) {
   )
 }
 
-/** @param props.end - the datacenter that all links in the list have in common, if there is one */
+/** @param props.end - the datacenter that the list is filtered by, if any */
 function Row({ link, end }: { readonly link: Link; readonly end: string | undefined }) {
   const { directions, health, tookMs } = link
   const names = directions.map(({ from }) => from).filter((name) => name !== end)

@@ -1,36 +1,39 @@
 /**
- * Where things are on the map.
+ * Layout of the federation map: sizes, positions and link paths.
  */
 
-/** How large things are drawn, in the units of the drawing, which are pixels where there is room. */
+/** Sizes in SVG units, which equal pixels unless the map is scaled down. */
 export interface Sizes {
   readonly width: number
   readonly height: number
-  /** Width and height of a datacenter. */
+  /** Width and height of a datacenter's box. */
   readonly box: readonly [number, number]
-  /** Letters of a name that fit into it. */
+  /** Number of characters of a name that fit in the box. */
   readonly letters: number
 }
 
-/** From so many datacenters on, a straight line could run behind another one. */
+/** With at least this many datacenters, a straight line could pass behind another box. */
 const BENT = 7
-/** How far the middle of a bent line is drawn towards that of the map: 0 not at all, 1 all the way. */
+/** How far a bent line's midpoint is pulled toward the map's center, from 0 to 1. */
 const BEND = 0.18
 
-/** Two datacenters stand beside each other however little room there is between them. */
+/** Minimum width of the map with two datacenters side by side. */
 const LEAST_WIDTH = 460
 
-/** Chooses sizes by the number of datacenters. @param room - the width that there is for the drawing, in pixels */
+/**
+ * Chooses sizes by the number of datacenters.
+ * @param room - the available width in pixels
+ */
 export function sizesFor(count: number, room: number): Sizes {
   if (count === 2) return { width: Math.max(LEAST_WIDTH, room), height: 64, box: [190, 60], letters: 19 }
   if (count <= 6) return { width: 600, height: 300, box: [160, 56], letters: 15 }
   return { width: 780, height: 560, box: [142, 48], letters: 13 }
 }
 
-/** Across and down. */
+/** x and y. */
 export type Point = readonly [number, number]
 
-/** Puts datacenters on an ellipse that touches all sides of the drawing. */
+/** Places datacenters on an ellipse that touches all sides of the map. */
 export function placesFor(count: number, { width, height, box }: Sizes): readonly Point[] {
   const start = count === 2 ? Math.PI : -Math.PI / 2
   const points = Array.from({ length: count }, (_, index): Point => {
@@ -56,7 +59,7 @@ export interface Halves {
   readonly to: string
 }
 
-/** Draws a line between two points; among many datacenters it is bent, so that it runs between the others. */
+/** Builds the line between two points. With many datacenters it is bent to pass between the others. */
 export function halvesBetween(from: Point, to: Point, { width, height }: Sizes, count: number): Halves {
   const bend = count < BENT ? 0 : BEND
   const between = ([x1, y1]: Point, [x2, y2]: Point, share: number): Point => [
@@ -66,7 +69,7 @@ export function halvesBetween(from: Point, to: Point, { width, height }: Sizes, 
   const straight = between(from, to, 0.5)
   const centre: Point = [width / 2, height / 2]
   const middle = between(straight, centre, bend)
-  // The point that pulls a quadratic curve is twice as far out as the curve gets.
+  // A quadratic curve's control point is twice as far out as the curve's apex.
   const pull = between(straight, centre, 2 * bend)
   const half = (end: Point) => `M${end} Q${between(end, pull, 0.5)} ${middle}`
   return { middle, from: half(from), to: half(to) }

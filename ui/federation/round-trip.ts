@@ -1,8 +1,8 @@
 /**
- * Round-trip times between datacenters and between nodes, from the coordinates that gossip has found.
+ * Estimates round-trip times between datacenters and between nodes from their network coordinates.
  */
 
-/** Where a node is in the space of round-trip times; all in seconds. */
+/** A Vivaldi network coordinate; all values are in seconds. */
 export interface Coordinate {
   readonly Vec: readonly number[]
   readonly Adjustment: number
@@ -15,7 +15,7 @@ export interface DatacenterCoordinates {
   readonly Coordinates: readonly { readonly Coord: Coordinate }[] | null
 }
 
-/** The median round-trip time between servers of two datacenters, in milliseconds; undefined while it is not known. */
+/** The median round-trip time between the servers of two datacenters, in milliseconds; undefined if unknown. */
 export function roundTripMs(all: readonly DatacenterCoordinates[], from: string, to: string): number | undefined {
   const of = (name: string) => all.find(({ Datacenter }) => Datacenter === name)?.Coordinates ?? []
   const times = of(from)

@@ -1,16 +1,16 @@
 /**
- * Parts of what one datacenter knows of another, or of itself: servers, mesh gateways, copied records.
+ * Components for a datacenter's status: servers, mesh gateways and replication.
  */
 import type { DatacenterStatus } from '#client'
 import { Mark } from '../parts/health.tsx'
 import { When } from '../parts/parts.tsx'
 
-/** How many servers gossip holds alive. */
+/** The number of alive and failed servers in gossip. */
 export function serversOf({ Gossip: { Alive, Failed } }: DatacenterStatus): string {
   return Failed === 0 ? `${Alive} alive` : `${Alive} alive, ${Failed} failed`
 }
 
-/** The mesh gateways of a datacenter, and what is wrong with them. */
+/** A datacenter's mesh gateways, with their errors. */
 export function Gateways({ status: { Gateways: gateways } }: { readonly status: DatacenterStatus }) {
   if (gateways.length === 0) return <>none known</>
   return (
@@ -25,20 +25,20 @@ export function Gateways({ status: { Gateways: gateways } }: { readonly status: 
   )
 }
 
-/** A type of record in words: "acl-policies" are policies. */
+/** The label of a replicated type: "acl-policies" becomes "policies". */
 const wordsOf = (type: string) => type.replace(/^acl-/, '').replaceAll('-', ' ')
 
 interface CopiesProps {
   readonly status: DatacenterStatus
-  /** Each type of record by itself, instead of them all together. */
+  /** Show each replicated type separately instead of a summary. */
   readonly isDetailed?: boolean
 }
 
-/** How far records are copied that come from a datacenter. */
+/** Shows the status of replication from a datacenter. */
 export function Copies({ status: { Replication }, isDetailed = false }: CopiesProps) {
   const types = Object.entries(Replication ?? {}).sort(([, left], [, right]) => right.LagSeconds - left.LagSeconds)
   const [worst] = types
-  if (worst === undefined) return <span class="soft">nothing</span>
+  if (worst === undefined) return <span class="soft">none</span>
   const late = types.filter(([, { LagSeconds }]) => LagSeconds > 0)
   if (late.length === 0) {
     return (
@@ -55,7 +55,7 @@ export function Copies({ status: { Replication }, isDetailed = false }: CopiesPr
           <Mark health={LagSeconds > 0 ? 'warning' : 'passing'} words={isDetailed ? wordsOf(type) : 'behind'} />
           {LagSeconds > 0 && (
             <p class="soft">
-              {LastSuccess === '' ? 'never copied yet' : ['as of ', <When key="at" at={LastSuccess} />]}
+              {LastSuccess === '' ? 'not replicated yet' : ['as of ', <When key="at" at={LastSuccess} />]}
             </p>
           )}
         </li>

@@ -1,5 +1,5 @@
 /**
- * What has changed in the federation, the newest first, as its datacenters have noted it.
+ * Timeline of the changes recorded by the federation's datacenters, newest first.
  */
 import { useState } from 'preact/hooks'
 import { type Health, Mark } from '../parts/health.tsx'
@@ -15,14 +15,14 @@ const HEALTH: Readonly<Record<string, Health>> = {
   DATACENTER_LEFT: 'warning',
 }
 
-/** Lists changes, each with the datacenter that tells of it. */
+/** Lists the changes, each with the datacenter that reported it. */
 export function Timeline({ views }: { readonly views: readonly View[] }) {
   const [isAll, setAll] = useState(false)
   const told = views.flatMap(({ from, live: { value } }) => (value === undefined ? [] : [{ from, value }]))
   const changes = told
     .flatMap(({ from, value }) => value.Changes.map((change) => ({ from, ...change })))
     .sort((left, right) => (left.At < right.At ? 1 : -1))
-  // An older server says nothing of it.
+  // Servers of earlier releases do not report this.
   const since = told
     .map(({ value }) => value.ChangesSince)
     .sort()
@@ -30,7 +30,7 @@ export function Timeline({ views }: { readonly views: readonly View[] }) {
   if (!since) return null
   return (
     <section aria-labelledby="timeline-heading">
-      <h2 id="timeline-heading">What has changed</h2>
+      <h2 id="timeline-heading">Recent changes</h2>
       {changes.length > 0 && (
         <ol class="card timeline">
           {(isAll ? changes : changes.slice(0, SHOWN_FIRST)).map(({ from, At, Code, Message }) => (
@@ -45,7 +45,7 @@ export function Timeline({ views }: { readonly views: readonly View[] }) {
         </ol>
       )}
       <p class="soft">
-        {changes.length === 0 && 'Nothing. '}Servers keep this in memory: all of it since <When at={since} />.
+        {changes.length === 0 && 'No changes. '}Servers hold this history in memory; it starts <When at={since} />.
       </p>
       {changes.length > SHOWN_FIRST && (
         <button type="button" onClick={() => setAll(!isAll)}>
@@ -56,7 +56,7 @@ export function Timeline({ views }: { readonly views: readonly View[] }) {
   )
 }
 
-/** Only what is good or bad has a mark. */
+/** Only positive and negative changes get a health mark. */
 function Change({ health, words }: { readonly health: Health | undefined; readonly words: string }) {
   return health === undefined ? <span class="plain">{words}</span> : <Mark health={health} words={words} />
 }

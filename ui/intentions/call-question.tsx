@@ -1,5 +1,5 @@
 /**
- * The question that intentions are read for: may one service call another?
+ * The intention check form, which tests whether one service may call another.
  */
 import { useEffect, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
@@ -9,10 +9,13 @@ import { type Decision, type Pair, useDecisions } from './decisions.ts'
 import { callersOf, intentionAddress, nameOf } from './intention.ts'
 import { ServiceNames } from './intention-fields.tsx'
 
-/** The server is asked when the typing pauses. */
+/** Debounce for requests while the user types. */
 const PAUSE_MS = 300
 
-/** Asks for two services and where the caller is, and says whether one may call the other and what decides it. The address keeps the question. */
+/**
+ * Takes a source service, its datacenter and a destination, and shows whether the call is allowed and by which
+ * intention. The inputs are stored in the URL.
+ */
 export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
   const { query } = address.value
   const [source, destination] = [query.get('from') ?? '', query.get('to') ?? '']
@@ -45,12 +48,12 @@ export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
   return (
     <div class="card">
       <div class="question" onFocusIn={() => setUsed(true)} onFocusOut={() => setUsed(false)}>
-        {field('May', 'from', 'The service that calls', source)}
+        {field('Can', 'from', 'Source service', source)}
         {datacenters.length > 1 && (
           <>
-            <span>of</span>
+            <span>in</span>
             <select
-              aria-label="The datacenter that it calls from"
+              aria-label="Source datacenter"
               value={sourceDatacenter}
               onChange={({ currentTarget }) => setParameter('of', currentTarget.value)}
             >
@@ -62,7 +65,7 @@ export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
             </select>
           </>
         )}
-        {field('call', 'to', 'The service that is called', destination)}
+        {field('call', 'to', 'Destination service', destination)}
         <span role="status">{isWhole && isSettled && <Verdict datacenter={datacenter} decision={decide(pair)} />}</span>
       </div>
       {isUsed && <ServiceNames />}
@@ -73,7 +76,7 @@ export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
 function Verdict({ datacenter, decision }: { readonly datacenter: string; readonly decision: Decision }) {
   const { verdict, intention } = decision
   if (verdict === 'asking') return null
-  if (verdict === 'unknown') return <Mark health="unknown" words="Not known: it takes intentions:read" />
+  if (verdict === 'unknown') return <Mark health="unknown" words="Unknown: requires intentions:read" />
   const by =
     intention === undefined ? (
       'by the default policy'
@@ -82,7 +85,7 @@ function Verdict({ datacenter, decision }: { readonly datacenter: string; readon
         <bdi>{callersOf(intention)}</bdi> → <bdi>{nameOf(intention.DestinationName)}</bdi>
       </a>
     )
-  if (verdict === 'by request') return <Mark health="unknown" words={<>It depends on the request: {by}</>} />
+  if (verdict === 'by request') return <Mark health="unknown" words={<>Depends on the request (L7): {by}</>} />
   const isAllowed = verdict === 'allowed'
   return (
     <Mark

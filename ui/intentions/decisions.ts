@@ -1,5 +1,5 @@
 /**
- * Whether calls are allowed, for many pairs of services by one question: the intentions that match them.
+ * Evaluates intentions for many service pairs with a single match query.
  */
 
 import { isOfKubernetes } from '../parts/kubernetes.tsx'
@@ -8,26 +8,29 @@ import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 import { holdsFrom, isSameName } from './intention.ts'
 
-/** A call from a service of one datacenter to another service, wherever that runs. */
+/** A call from a service in one datacenter to another service in any datacenter. */
 export interface Pair {
   readonly source: string
-  /** Where the call begins, which need not be the datacenter of the page. */
+  /** The caller's datacenter, which may differ from the page's. */
   readonly sourceDatacenter: string
   readonly destination: string
 }
 
-/** Whether a call is allowed, or each request is judged; not known where the token may not see it, or not yet. */
+/**
+ * Whether a call is allowed, denied or evaluated per request (L7); `unknown` without permission, `asking` while
+ * loading.
+ */
 export type Verdict = 'allowed' | 'denied' | 'by request' | 'unknown' | 'asking'
 
-/** A verdict, and the intention that it comes from; without one it is the default policy's. */
+/** A verdict and the intention behind it. Without an intention, the default policy applies. */
 export interface Decision {
   readonly verdict: Verdict
   readonly intention?: Intention
-  /** An intention of the called service that Kubernetes manages: then it manages all of that service. */
+  /** A Kubernetes-managed intention of the destination, which means that Kubernetes manages all its intentions. */
   readonly managed?: Intention | undefined
 }
 
-/** Follows how calls are judged in a datacenter. */
+/** Watches the intention decisions for these pairs in a datacenter. */
 export function useDecisions(datacenter: string, pairs: readonly Pair[]): (pair: Pair) => Decision {
   const names = [...new Set(pairs.map(({ destination }) => destination))].sort()
   const query = new URLSearchParams([['by', 'destination'], ...names.map((name) => ['name', name]), ['dc', datacenter]])
@@ -56,12 +59,12 @@ export function useDecisions(datacenter: string, pairs: readonly Pair[]): (pair:
   }
 }
 
-/** The intention that decides a call, chosen as the server chooses it from those of the called service. */
+/** Picks the deciding intention from the destination's intentions, with the same precedence as the server. */
 function decisive(intentions: readonly Intention[], { source, sourceDatacenter }: Pair): Intention | undefined {
   const fitting = intentions
     .filter(({ SourceName, SourcePeer }) => !SourcePeer && (SourceName === '*' || isSameName(SourceName, source)))
     .filter((each) => holdsFrom(each, sourceDatacenter))
-  // They are ordered, the most exact first. An older entry may have a caller in two spellings: the stricter one counts.
+  // The list is sorted by precedence. An older entry may list a source in two letter cases; the stricter one wins.
   const [first] = fitting
   const equals = fitting.filter(
     ({ Precedence, SourceDatacenter }) =>

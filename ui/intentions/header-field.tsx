@@ -1,11 +1,11 @@
 /**
- * A condition on a header of a request.
+ * Form row for an HTTP header match in an L7 intention.
  */
 import type { HeaderCondition } from '../server/answers.ts'
 
-/** Ways to compare a header, with the field that each is kept in. */
+/** Header match types, keyed by their API field. */
 const COMPARISONS = {
-  Present: 'is there',
+  Present: 'is present',
   Exact: 'is exactly',
   Prefix: 'begins with',
   Suffix: 'ends with',
@@ -33,7 +33,7 @@ export function HeaderRow({ header, onChange, onRemove }: HeaderProps) {
     <div class="condition">
       <span>and the header</span>
       <input
-        aria-label="Name of the header"
+        aria-label="Header name"
         placeholder="x-name"
         required
         spellcheck={false}
@@ -41,7 +41,7 @@ export function HeaderRow({ header, onChange, onRemove }: HeaderProps) {
         onInput={({ currentTarget }) => onChange({ ...header, Name: currentTarget.value })}
       />
       <select
-        aria-label={`How the header ${Name} is compared`}
+        aria-label={`Match type for header ${Name}`}
         value={`${Invert ? '!' : ''}${comparison}`}
         onChange={({ currentTarget }) => {
           const isNot = currentTarget.value.startsWith('!')
@@ -63,7 +63,7 @@ export function HeaderRow({ header, onChange, onRemove }: HeaderProps) {
       </select>
       {comparison !== 'Present' && (
         <input
-          aria-label={`Value of the header ${Name}`}
+          aria-label={`Value of header ${Name}`}
           required
           spellcheck={false}
           value={value}

@@ -1,5 +1,5 @@
 /**
- * The fields of an intention.
+ * Form fields for an intention.
  */
 
 import { useDatacenters } from '../federation/federation.ts'
@@ -11,7 +11,7 @@ import { PermissionsField } from './permission-field.tsx'
 
 interface FieldsProps {
   readonly draft: IntentionDraft
-  /** Whether source and destination are settled. */
+  /** Whether source and destination are fixed, as for an existing intention. */
   readonly isNamed: boolean
   readonly onChange: (draft: IntentionDraft) => void
 }
@@ -24,15 +24,15 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
       {!isNamed && (
         <>
           <div class="side-by-side">
-            <ServiceField label="The service that calls" name={draft.source} onInput={(source) => change({ source })} />
+            <ServiceField label="Source service" name={draft.source} onInput={(source) => change({ source })} />
             <ServiceField
-              label="The service that is called"
+              label="Destination service"
               name={draft.destination}
               onInput={(destination) => change({ destination })}
             />
           </div>
           <label>
-            The datacenter that it calls from
+            Source datacenter
             <select
               value={draft.sourceDatacenter}
               onChange={({ currentTarget }) => change({ sourceDatacenter: currentTarget.value })}
@@ -46,18 +46,18 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
             </select>
           </label>
           <p class="soft" id="every">
-            Services of all datacenters are offered; * is every service.
+            Suggestions include services from all datacenters; * matches every service.
           </p>
           <ServiceNames />
         </>
       )}
       <fieldset>
-        <legend>The call is</legend>
+        <legend>Calls are</legend>
         {(
           [
             ['allow', 'allowed'],
             ['deny', 'denied'],
-            ['requests', 'judged by request'],
+            ['requests', 'evaluated per request (L7)'],
           ] as const
         ).map(([action, words]) => (
           <label key={action} class="choice">
@@ -70,7 +70,7 @@ export function IntentionFields({ draft, isNamed, onChange }: FieldsProps) {
         <PermissionsField permissions={draft.permissions} onChange={(permissions) => change({ permissions })} />
       )}
       <label>
-        Why (optional)
+        Description (optional)
         <input
           maxLength={512}
           value={draft.description}
@@ -104,7 +104,7 @@ function ServiceField({ label, name, onInput }: ServiceFieldProps) {
   )
 }
 
-/** Offers the services of all datacenters to fields that name one. */
+/** A datalist that suggests the services of all datacenters. */
 export function ServiceNames() {
   const names = useDatacenters()
   const lives = useLives<readonly ServiceSummary[]>(

@@ -1,5 +1,5 @@
 /**
- * One intention: made, changed and deleted, or shown where a custom resource of Kubernetes makes it.
+ * The page to create, edit or delete an intention. Intentions managed by a Kubernetes custom resource are read-only.
  */
 import { useState } from 'preact/hooks'
 import { address, goTo, pathTo } from '../parts/address.ts'
@@ -18,7 +18,7 @@ import { IntentionFields } from './intention-fields.tsx'
 
 interface IntentionProps {
   readonly datacenter: string
-  /** Source and destination, the ID of an old one, or "create". */
+  /** Source and destination, the ID of a legacy intention, or "create". */
   readonly names: readonly string[]
 }
 
@@ -116,7 +116,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
         >
           <p>
             Calls from <bdi>{callersOf({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
-            <bdi>{nameOf(destination)}</bdi> are then judged by the next one that fits, or by the default policy.
+            <bdi>{nameOf(destination)}</bdi> will be decided by the next matching intention, or by the default policy.
           </p>
         </Dialog>
       )}

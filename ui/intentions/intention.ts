@@ -1,5 +1,5 @@
 /**
- * An intention as it is edited, and how it is read and written.
+ * The editable form of an intention, and helpers to read and write it.
  */
 import { pathTo } from '../parts/address.ts'
 import type { Intention, Permission } from '../server/answers.ts'
@@ -7,19 +7,19 @@ import { apiPath, ask, isThere, withQuery } from '../server/request.ts'
 
 const ALL = '/v1/connect/intentions'
 
-/** What people set of an intention. */
+/** The user-editable fields of an intention. */
 export interface IntentionDraft {
   readonly source: string
-  /** The datacenter that the callers are in; empty for callers of all. */
+  /** The source's datacenter; empty for any. */
   readonly sourceDatacenter: string
   readonly destination: string
-  /** "requests": each request is judged by the first permission that fits. */
+  /** "requests" means L7: the first matching permission decides each request. */
   readonly action: 'allow' | 'deny' | 'requests'
   readonly permissions: readonly Permission[]
   readonly description: string
 }
 
-/** Begins an edit: of an intention that there is, or of a new one. */
+/** Creates a draft from an existing or new intention. */
 export function draftOf(intention: Partial<Intention>): IntentionDraft {
   const {
     SourceName = '',
@@ -42,33 +42,39 @@ export function draftOf(intention: Partial<Intention>): IntentionDraft {
 
 type Callers = Pick<IntentionDraft, 'source' | 'sourceDatacenter' | 'destination'>
 
-/** The path of one intention in the API. */
+/** The API path of one intention. */
 export function intentionPath(datacenter: string, { source, sourceDatacenter, destination }: Callers): string {
   const callers = sourceDatacenter === '' ? { source } : { source, 'source-datacenter': sourceDatacenter }
   return withQuery(`${ALL}/exact`, { ...callers, destination, dc: datacenter })
 }
 
-/** The path of what an address names: a source, a destination and maybe the source's datacenter, or the ID that older intentions have. */
+/** The API path for the URL segments: source, destination and optional source datacenter, or a legacy intention ID. */
 export function addressedPath(datacenter: string, [first = '', second, third = '']: readonly string[]): string {
   if (second === undefined) return apiPath(datacenter, ALL, first)
   return intentionPath(datacenter, { source: first, sourceDatacenter: third, destination: second })
 }
 
-/** The address of one intention here. */
+/** The UI URL of one intention. */
 export function intentionAddress(datacenter: string, intention: Intention): string {
   const { SourceName, SourceDatacenter, DestinationName } = intention
   return pathTo(datacenter, 'intentions', SourceName, DestinationName, ...(SourceDatacenter ? [SourceDatacenter] : []))
 }
 
-/** Makes a new intention. @throws Error where there is one already, or what is wrong */
+/**
+ * Creates an intention.
+ * @throws Error if it already exists or is invalid
+ */
 export async function createIntention(datacenter: string, draft: IntentionDraft): Promise<void> {
   const path = intentionPath(datacenter, draft)
   const body = JSON.stringify(bodyOf(draft))
-  if (await isThere(path)) throw new Error('There is such an intention already: change that one')
+  if (await isThere(path)) throw new Error('This intention already exists: edit it instead')
   await ask(withQuery(path, { cas: 0 }), { method: 'PUT', body })
 }
 
-/** What is written of an edit. @throws Error where it says nothing */
+/**
+ * Builds the request body for a draft.
+ * @throws Error for an L7 intention without permissions
+ */
 export function bodyOf(draft: IntentionDraft): object {
   const { action, permissions, description: Description, sourceDatacenter } = draft
   if (action === 'requests' && permissions.length === 0) throw new Error('Add a permission, or allow or deny all calls')
@@ -77,25 +83,25 @@ export function bodyOf(draft: IntentionDraft): object {
   return { ...what, ...where, Description, SourceType: 'consul' }
 }
 
-/** Names that differ in case only are one to the server. */
+/** The server compares names case-insensitively. */
 export function isSameName(one: string, other: string): boolean {
   return one.toLowerCase() === other.toLowerCase()
 }
 
-/** Whether an intention is about callers of a datacenter: it names that one, or none. */
+/** Whether an intention applies to callers in a datacenter: it names that datacenter or none. */
 export function holdsFrom({ SourceDatacenter }: Intention, datacenter: string): boolean {
   return !SourceDatacenter || isSameName(SourceDatacenter, datacenter)
 }
 
-/** Whom people call the callers of an intention. */
+/** The display name of an intention's source. */
 export function callersOf({
   SourceName,
   SourceDatacenter,
 }: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): string {
-  return SourceDatacenter ? `${nameOf(SourceName)} of ${SourceDatacenter}` : nameOf(SourceName)
+  return SourceDatacenter ? `${nameOf(SourceName)} in ${SourceDatacenter}` : nameOf(SourceName)
 }
 
-/** What people call a service of an intention. */
+/** The display name of a service in an intention. */
 export function nameOf(service: string): string {
   return service === '*' ? 'every service' : service
 }

@@ -1,5 +1,5 @@
 /**
- * Intentions: who may call whom. They are the same in all datacenters; the primary keeps them.
+ * The list page for intentions, which are stored in the primary and apply in all datacenters.
  */
 import { useMemo } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
@@ -15,7 +15,7 @@ import { callersOf, intentionAddress, nameOf } from './intention.ts'
 const CALLS = {
   name: 'calls',
   label: 'Calls are',
-  options: { any: 'any', allow: 'allowed', deny: 'denied', requests: 'judged by request' },
+  options: { any: 'any', allow: 'allowed', deny: 'denied', requests: 'evaluated per request (L7)' },
 }
 
 export function IntentionsPage({ datacenter }: { readonly datacenter: string }) {
@@ -28,7 +28,8 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
   return (
     <Page title="Intentions" datacenter={datacenter} actions={create}>
       <p class="soft">
-        Who may call whom, in all datacenters. The most exact one counts; where none fits, the default policy decides.
+        Intentions control which services can call each other, in all datacenters. The most specific one applies; if
+        none matches, the default policy decides.
       </p>
       <CallQuestion datacenter={datacenter} />
       <Search label="Search by service" choices={[CALLS]} />
@@ -38,7 +39,7 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         isEmpty={(intentions) => intentions.length === 0}
         empty={
           <Notice title="No intentions yet">
-            <p>Calls are then allowed or denied as the default policy of access control says.</p>
+            <p>Without intentions, the default ACL policy allows or denies all calls.</p>
           </Notice>
         }
       >
@@ -48,7 +49,7 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
   )
 }
 
-/** What becomes of the calls: "allow", "deny", or "requests" where each request is judged. */
+/** An intention's action: "allow", "deny", or "requests" for L7 permissions. */
 function actionOf({ Action }: Intention): string {
   return Action || 'requests'
 }
@@ -89,7 +90,7 @@ export function IntentionRow({ datacenter, intention }: IntentionRowProps) {
   const notes = [action === 'requests' ? amount(Permissions?.length ?? 0, 'permission') : '', Description]
   return (
     <a href={intentionAddress(datacenter, intention)}>
-      <span class={`badge action ${action}`}>{action === 'requests' ? 'by request' : action}</span>
+      <span class={`badge action ${action}`}>{action === 'requests' ? 'per request' : action}</span>
       <span class="name pair">
         <bdi>{callersOf(intention)}</bdi>
         <span aria-hidden="true">→</span>

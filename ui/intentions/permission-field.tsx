@@ -1,5 +1,5 @@
 /**
- * Permissions: which requests of an intention are allowed and which denied, in the order in which they are tried.
+ * Form field for an intention's L7 permissions, which allow or deny requests and are evaluated in order.
  */
 
 import { Chosen } from '../parts/chosen.tsx'
@@ -9,7 +9,7 @@ import { HeaderRow } from './header-field.tsx'
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'CONNECT', 'TRACE']
 const METHOD_NAMES = new Map(METHODS.map((name) => [name, name]))
 
-/** Ways to name a path, with the field that each is kept in. */
+/** Path match types, keyed by their API field. */
 const PATHS = { PathExact: 'is exactly', PathPrefix: 'begins with', PathRegex: 'matches' } as const
 type PathField = keyof typeof PATHS
 const PATH_FIELDS = Object.keys(PATHS) as readonly PathField[]
@@ -27,9 +27,7 @@ export function PermissionsField({ permissions, onChange }: PermissionsProps) {
   return (
     <fieldset class="permissions">
       <legend>Permissions</legend>
-      <p class="soft">
-        The first that fits a request decides; a request that none fits is judged by the default policy.
-      </p>
+      <p class="soft">The first matching permission decides a request. If none matches, the default policy applies.</p>
       <ol>
         {permissions.map((permission, index) => (
           <li key={index} class="card">
@@ -43,7 +41,7 @@ export function PermissionsField({ permissions, onChange }: PermissionsProps) {
                 type="button"
                 class="small"
                 disabled={index === 0}
-                aria-label={`Try permission ${index + 1} earlier`}
+                aria-label={`Move permission ${index + 1} up`}
                 onClick={() => move(index, index - 1)}
               >
                 ↑
@@ -52,7 +50,7 @@ export function PermissionsField({ permissions, onChange }: PermissionsProps) {
                 type="button"
                 class="small"
                 disabled={index === permissions.length - 1}
-                aria-label={`Try permission ${index + 1} later`}
+                aria-label={`Move permission ${index + 1} down`}
                 onClick={() => move(index, index + 1)}
               >
                 ↓
@@ -95,7 +93,7 @@ function PermissionCard({ number, permission, onChange }: CardProps) {
   return (
     <div class="permission">
       <select
-        aria-label={`What permission ${number} does`}
+        aria-label={`Action of permission ${number}`}
         value={permission.Action}
         onChange={({ currentTarget }) => onChange({ ...permission, Action: currentTarget.value })}
       >
@@ -105,7 +103,7 @@ function PermissionCard({ number, permission, onChange }: CardProps) {
       <div class="condition">
         <span>where the path</span>
         <select
-          aria-label={`How the path of permission ${number} is compared`}
+          aria-label={`Path match type of permission ${number}`}
           value={pathField ?? ''}
           onChange={({ currentTarget }) => setPath(currentTarget.value, (pathField && http[pathField]) || '/')}
         >
@@ -145,7 +143,9 @@ function PermissionCard({ number, permission, onChange }: CardProps) {
       <button type="button" class="small" onClick={() => setHeaders([...headers, { Name: '', Present: true }])}>
         Add a header
       </button>
-      {permission.JWT && <p class="soft">It also asks for a JSON Web Token, which stays as it is.</p>}
+      {permission.JWT && (
+        <p class="soft">This permission also requires a JSON Web Token, which cannot be edited here.</p>
+      )}
     </div>
   )
 }

@@ -1,5 +1,5 @@
 /**
- * The form in which a key or a folder is made.
+ * The form for creating a KV key or folder.
  */
 import { useState } from 'preact/hooks'
 import { goTo } from '../parts/address.ts'
@@ -9,11 +9,11 @@ import { keyAddress, keyPath, languageOf, writeKey } from './keys.ts'
 
 interface CreateProps {
   readonly datacenter: string
-  /** In which it is made; empty for the root. */
+  /** The parent folder; empty for the root. */
   readonly folder: string
 }
 
-/** Makes a key, or a folder where the name ends in a slash. What there is already stays as it is. */
+/** Creates a key, or a folder if the name ends in a slash. Never overwrites an existing one. */
 export function CreateKey({ datacenter, folder }: CreateProps) {
   const [name, setName] = useState('')
   const [value, setValue] = useState('')
@@ -26,7 +26,8 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
     try {
       const made = await writeKey(keyPath(datacenter, key), 0, { method: 'PUT', body: isFolder ? '' : value })
       if (made) goTo(keyAddress(datacenter, key))
-      else setProblem(`There is such a ${isFolder ? 'folder' : 'key'} already: choose another name, or open that one.`)
+      else
+        setProblem(`This ${isFolder ? 'folder' : 'key'} already exists: choose another name, or open the existing one.`)
     } catch (thrown) {
       setProblem(`Not created: ${(thrown as Error).message}`)
     }
@@ -48,8 +49,8 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
         />
       </label>
       <p class="soft" id="folders">
-        A slash begins a folder: <code>app/colour</code> is a key in the folder <code>app</code>. With a slash at the
-        end you make an empty folder.
+        Slashes separate folders: <code>app/colour</code> is a key in the folder <code>app</code>. End the name with a
+        slash to create an empty folder.
       </p>
       {!isFolder && <CodeField label="Value" text={value} language={languageOf(name, value)} onInput={setValue} />}
       {!mayWrite && <Missing right="key:write" on={key} />}

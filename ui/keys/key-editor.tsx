@@ -1,5 +1,5 @@
 /**
- * A key with its value, and who holds its lock.
+ * Editor for a KV key's value, which also shows the lock holder.
  */
 import { useState } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
@@ -12,7 +12,7 @@ import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import { bytesOf, folderOf, keyAddress, keyPath, languageOf, textOf, writeKey } from './keys.ts'
 
-/** How many bytes are shown of a value that is no text. */
+/** Number of bytes shown for a binary value. */
 const MAX_BYTES_SHOWN = 256
 
 interface KeyProps {
@@ -34,7 +34,7 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
   const [chosen, setChosen] = useState<Language | 'text'>()
   const path = keyPath(datacenter, name)
   const bytes = bytesOf(entry.Value)
-  // Larger flags are rounded by JavaScript, and a save would write them so.
+  // JavaScript rounds larger flags, and saving would write the rounded value, so such keys are read-only.
   const text = Number.isSafeInteger(entry.Flags) ? textOf(bytes) : undefined
   const language = chosen ?? languageOf(name, text ?? '') ?? 'text'
   return (
@@ -83,7 +83,7 @@ function Languages({ chosen, onChoose }: LanguagesProps) {
   )
 }
 
-/** The session that holds a lock, with its node, which is where it can be ended. */
+/** Shows the session that holds the lock, and links to its node, where it can be destroyed. */
 function Lock({ datacenter, session }: { readonly datacenter: string; readonly session: string }) {
   const { value } = useLive<readonly Session[]>(apiPath(datacenter, '/v1/session/info', session))
   const [held] = value ?? []
@@ -95,7 +95,7 @@ function Lock({ datacenter, session }: { readonly datacenter: string; readonly s
           <a href={pathTo(datacenter, 'nodes', held.Node, 'lock-sessions')}>
             <bdi>{held.Node}</bdi>
           </a>
-          {held.TTL && `, which ends when it is not renewed for ${held.TTL}`}
+          {held.TTL && `, which expires unless renewed within ${held.TTL}`}
         </p>
       )}
       <Copyable text={session} />
@@ -103,12 +103,14 @@ function Lock({ datacenter, session }: { readonly datacenter: string; readonly s
   )
 }
 
-/** What is no text, as it is: it is not changed here, so that nothing of it is lost. */
+/** Shows a binary value as read-only hex, since editing it as text would corrupt it. */
 function Bytes({ bytes }: { readonly bytes: Uint8Array }) {
   const shown = Array.from(bytes.subarray(0, MAX_BYTES_SHOWN), (byte) => byte.toString(16).padStart(2, '0'))
   return (
     <section aria-label="Value">
-      <p>This value is no text: {amount(bytes.length, 'byte')}. Programs can change it; here it would be damaged.</p>
+      <p>
+        This value is binary: {amount(bytes.length, 'byte')}. Editing it here would corrupt it; use the CLI or the API.
+      </p>
       <pre>
         {shown.join(' ')}
         {bytes.length > MAX_BYTES_SHOWN && ' …'}

@@ -1,6 +1,5 @@
 /**
- * Keys and values: folders, and in them keys. The address of a folder ends in a slash, that of a key in "/edit", and that of the
- * form for a new one in "/create".
+ * The KV store pages. A folder's URL ends in a slash, a key's in "/edit", and the creation form's in "/create".
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -17,14 +16,14 @@ import { folderOf, keyAddress, keyPath } from './keys.ts'
 
 interface KeysProps {
   readonly datacenter: string
-  /** The parts of the address behind the page. */
+  /** The URL segments after the page name. */
   readonly names: readonly string[]
 }
 
-/** A folder, a key that is edited, or the form for a new one. */
+/** Routes to a folder, the key editor or the creation form. */
 export function KeysPage({ datacenter, names }: KeysProps) {
   const key = names.join('/')
-  // A part of the address can have slashes of its own.
+  // A URL segment can itself contain slashes.
   const last = key.slice(key.lastIndexOf('/') + 1)
   const before = key.slice(0, -last.length - 1)
   if (last === 'create') {
@@ -108,7 +107,7 @@ function Folder({ datacenter, folder }: FolderProps) {
         isEmpty={(keys) => keys.every((key) => key === folder)}
         empty={
           <Notice title={isRoot ? 'No keys yet' : 'This folder is empty'}>
-            <p>Values for your programs can be kept here, such as settings and locks.</p>
+            <p>Applications can store data here, such as configuration and locks.</p>
           </Notice>
         }
       >
@@ -121,7 +120,7 @@ function Folder({ datacenter, folder }: FolderProps) {
 
 function List({ datacenter, folder, keys }: FolderProps & { readonly keys: readonly string[] }) {
   const shown = keys.filter((key) => key.slice(folder.length).toLowerCase().includes(searched()))
-  // Folders first, as everywhere.
+  // List folders first.
   const sorted = [...shown.filter((key) => key.endsWith('/')), ...shown.filter((key) => !key.endsWith('/'))]
   return (
     <FoundRows all={keys.length} one="entry" many="entries" label="Keys" items={sorted} keyOf={(key) => key}>
@@ -135,7 +134,7 @@ function List({ datacenter, folder, keys }: FolderProps & { readonly keys: reado
   )
 }
 
-/** Asks before a folder is deleted, with the number of keys that go with it. */
+/** Confirms the deletion of a folder, showing how many keys it contains. */
 function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly onClose: () => void }) {
   const [count, setCount] = useState<number>()
   const [problem, setProblem] = useState('')
@@ -154,7 +153,7 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
   if (problem !== '') {
     return (
       <Dialog title="The folder cannot be deleted now" onDone={done} onClose={onClose}>
-        <p>It is not known how many keys would be gone: {problem}</p>
+        <p>Failed to count the keys that would be deleted: {problem}</p>
       </Dialog>
     )
   }
@@ -162,7 +161,7 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
   return (
     <Dialog title={`Delete ${amount(count, 'key')}?`} does="Delete" isDangerous onDone={done} onClose={onClose}>
       <p>
-        All that is in <bdi>{folder}</bdi> and in the folders below it is gone then.
+        Everything in <bdi>{folder}</bdi> and its subfolders will be deleted.
       </p>
     </Dialog>
   )

@@ -1,17 +1,17 @@
 /**
- * Keys of the key/value store: their paths in the API, their addresses here, and what their values are.
+ * Helpers for KV keys: API paths, UI URLs and value decoding.
  */
 import { pathTo } from '../parts/address.ts'
 import type { Language } from '../parts/languages.ts'
 import { ask, withQuery } from '../server/request.ts'
 
 /**
- * The parts that a key has in an address. A key with "." or ".." between its slashes is a single part with encoded slashes: a
- * browser would resolve these as folders, and ask for another key or for something that is none.
+ * Splits a key into URL segments. A key with a "." or ".." segment stays in one piece with encoded slashes, because the
+ * browser would otherwise normalize the path and request a different key or route.
  */
 const partsOf = (key: string): readonly string[] => (/(^|\/)\.\.?(\/|$)/.test(key) ? [key] : key.split('/'))
 
-/** The path of a key or a prefix in the API. */
+/** The API path of a key or prefix. */
 export function keyPath(
   datacenter: string,
   key: string,
@@ -20,22 +20,22 @@ export function keyPath(
   return withQuery(`/v1/kv/${partsOf(key).map(encodeURIComponent).join('/')}`, { dc: datacenter, ...query })
 }
 
-/** The address of a folder, which ends in a slash, or of a key, which ends in "/edit". */
+/** The UI URL of a folder, which ends in a slash, or of a key, which ends in "/edit". */
 export function keyAddress(datacenter: string, key: string): string {
   return pathTo(datacenter, 'kv', ...partsOf(key), ...(key === '' || key.endsWith('/') ? [] : ['edit']))
 }
 
-/** The folder that a key or another folder is in; empty for the root. */
+/** The parent folder of a key or folder; empty for the root. */
 export function folderOf(key: string): string {
   return key.slice(0, key.lastIndexOf('/', key.length - 2) + 1)
 }
 
-/** Writes or deletes over a version, 0 for none, and answers whether it was still that one. */
+/** Writes or deletes with check-and-set (0 creates the key), and returns whether that succeeded. */
 export async function writeKey(path: string, cas: number, how: { method: 'PUT' | 'DELETE'; body?: string }) {
   return (await (await ask(withQuery(path, { cas }), how)).json()) === true
 }
 
-/** Tells the language of a value by the end of its key, else by how it begins. */
+/** Guesses a value's language from the key's extension, or else from the start of the value. */
 export function languageOf(key: string, value: string): Language | undefined {
   const ending = /\.(json|ya?ml|hcl)$/i.exec(key)?.[1]?.toLowerCase()
   if (ending !== undefined) return ending === 'json' || ending === 'hcl' ? ending : 'yaml'
@@ -44,12 +44,12 @@ export function languageOf(key: string, value: string): Language | undefined {
   return /^\s*\w+(\s*=\s|(\s+"[^"]*")*\s*\{)/.test(value) ? 'hcl' : undefined
 }
 
-/** The bytes that an answer has in base64. */
+/** Decodes a base64 value from the API. */
 export function bytesOf(base64: string | null): Uint8Array {
   return Uint8Array.from(atob(base64 ?? ''), (character) => character.charCodeAt(0))
 }
 
-/** The text that bytes are; undefined where they are none. */
+/** Decodes bytes as UTF-8; undefined if they are not valid text. */
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)

@@ -1,5 +1,5 @@
 /**
- * One node, in parts: its checks, what runs on it, how far it is from the others, its lock sessions and metadata.
+ * The node detail page, with tabs for health checks, service instances, round-trip times, lock sessions and metadata.
  */
 import { pathTo } from '../parts/address.ts'
 import { Checks, HEALTH_WORDS, healthOfChecks, Mark } from '../parts/health.tsx'
@@ -28,10 +28,13 @@ interface NodeProps {
   readonly node: string
 }
 
-/** The checks of a node, and of what runs on it. */
+/** The checks of a node and of its services. */
 type NodeChecks = readonly (Check & { readonly ServiceID: string })[]
 
-/** A node. @param props.tab - as the address names it; the checks where it names none */
+/**
+ * Shows a node.
+ * @param props.tab - the tab's URL segment; defaults to the health checks
+ */
 export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: string }) {
   const services = useLive<NodeServices | null>(apiPath(datacenter, '/v1/catalog/node-services', node))
   const checks = useLive<NodeChecks>(apiPath(datacenter, '/v1/health/node', node))
@@ -49,13 +52,13 @@ export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: 
         needs={`node:read on ${node}`}
         needsForAll={shown === 'service-instances' ? 'service:read' : ''}
         isEmpty={(value) => !value?.Node}
-        empty={<Notice title={`No node is called so in ${datacenter}`} />}
+        empty={<Notice title={`Node not found in ${datacenter}`} />}
       >
         {(value) => (
           <>
             <Summary datacenter={datacenter} value={value} checks={checks.value} />
             <Tabs
-              label="Parts of this node"
+              label="Node details"
               tabs={ALL.map((name) => ({ href: hrefOf(name), title: TABS[name], count: counts[name] }))}
               at={hrefOf(shown)}
             />
@@ -102,10 +105,13 @@ function Summary({ datacenter, value, checks }: SummaryProps) {
   )
 }
 
-/** Says that there is a server on the node, and whether it leads. @param props.address - "ip:port" of the server */
+/**
+ * Marks the node as a server or as the leader.
+ * @param props.address - the server's "ip:port"
+ */
 function ServerBadge({ datacenter, address }: { readonly datacenter: string; readonly address: string }) {
   const leader = useLive<string>(apiPath(datacenter, '/v1/status/leader'))
-  return <span class="badge">{leader.value === address ? 'Leading server' : 'Server'}</span>
+  return <span class="badge">{leader.value === address ? 'Leader' : 'Server'}</span>
 }
 
 interface RunningProps extends NodeProps {
@@ -114,7 +120,7 @@ interface RunningProps extends NodeProps {
 }
 
 function Running({ datacenter, node, services, checks }: RunningProps) {
-  if (services.length === 0) return <Notice title="Nothing is registered on this node" />
+  if (services.length === 0) return <Notice title="No services are registered on this node" />
   const byInstance = Map.groupBy(checks, ({ ServiceID }) => ServiceID)
   return (
     <Rows label="Services on this node" items={services} keyOf={({ ID }) => ID}>

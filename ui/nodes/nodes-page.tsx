@@ -1,5 +1,5 @@
 /**
- * All nodes of a datacenter, with the server that leads.
+ * The list page for a datacenter's nodes, which marks servers and the leader.
  */
 import { useMemo } from 'preact/hooks'
 import { pathTo } from '../parts/address.ts'
@@ -33,7 +33,7 @@ export function NodesPage({ datacenter }: { readonly datacenter: string }) {
 interface ListProps {
   readonly datacenter: string
   readonly nodes: readonly NodeSummary[]
-  /** "ip:port" of the server that leads. */
+  /** The leader's "ip:port". */
   readonly leader: string
 }
 
@@ -54,7 +54,7 @@ function List({ datacenter, nodes, leader }: ListProps) {
         <a href={pathTo(datacenter, 'nodes', node.Node)}>
           <Mark health={healthOf(node)} />
           <bdi class="name">{node.Node}</bdi>
-          {node.ServerPort > 0 && <span class="badge">{leader === addressOf(node) ? 'Leading server' : 'Server'}</span>}
+          {node.ServerPort > 0 && <span class="badge">{leader === addressOf(node) ? 'Leader' : 'Server'}</span>}
           <span class="notes soft">{node.Address}</span>
           <FailingChecks of={node} />
           <span class="count">{amount(node.ServiceCount, 'instance')}</span>

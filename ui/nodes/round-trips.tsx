@@ -1,5 +1,5 @@
 /**
- * How far a node is from the others of its datacenter: round-trip times, from the coordinates that gossip has found.
+ * Round-trip times from a node to the other nodes in its datacenter, estimated from network coordinates.
  */
 import { useMemo } from 'preact/hooks'
 import { type Coordinate, distanceMs } from '../federation/round-trip.ts'
@@ -30,7 +30,8 @@ export function RoundTrips({ datacenter, node }: RoundTripsProps) {
       empty={
         <Notice title="No round-trip times yet">
           <p>
-            They come from gossip between agents. There are none for nodes without an agent, nor for one that is alone.
+            Round-trip times are measured by gossip between agents, so they require an agent on this node and on at
+            least one other.
           </p>
         </Notice>
       }
@@ -40,7 +41,7 @@ export function RoundTrips({ datacenter, node }: RoundTripsProps) {
   )
 }
 
-/** Draws the times on a line, with the nearest, the median and the farthest in numbers, and lists them. */
+/** Plots the times on an axis, shows the minimum, median and maximum, and lists all nodes. */
 export function Times({ datacenter, node, all }: RoundTripsProps & { readonly all: readonly NodeCoordinate[] }) {
   const times = useMemo(() => {
     const own = all.find(({ Node }) => Node === node)

@@ -1,5 +1,5 @@
 /**
- * The sessions of a node, whose locks on keys are given back when they end.
+ * Lists a node's lock sessions and lets the user destroy them, which releases their locks.
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
@@ -22,8 +22,8 @@ export function Sessions({ datacenter, node }: { readonly datacenter: string; re
         needs="session:read"
         isEmpty={(sessions) => sessions.length === 0}
         empty={
-          <Notice title="No lock depends on this node">
-            <p>A session on a node holds locks on keys, and gives them back when a check of the node fails.</p>
+          <Notice title="No lock sessions on this node">
+            <p>A session holds locks on keys, and releases them when one of the node's checks fails.</p>
           </Notice>
         }
       >
@@ -34,16 +34,18 @@ export function Sessions({ datacenter, node }: { readonly datacenter: string; re
                 <bdi class="name">{session.Name || session.ID}</bdi>
                 <CopyButton text={session.ID} />
                 <span class="notes soft">
-                  {session.Behavior === 'delete' ? 'deletes its keys at its end' : 'releases its keys at its end'}
-                  {session.TTL !== '' && `, ends ${session.TTL} after its last renewal`}
+                  {session.Behavior === 'delete'
+                    ? 'deletes its keys when invalidated'
+                    : 'releases its locks when invalidated'}
+                  {session.TTL !== '' && `, expires ${session.TTL} after its last renewal`}
                 </span>
                 <button
                   type="button"
                   class="small"
-                  aria-label={`End session ${session.Name || session.ID}`}
+                  aria-label={`Invalidate session ${session.Name || session.ID}`}
                   onClick={() => setEnded(session)}
                 >
-                  End
+                  Invalidate
                 </button>
               </div>
             )}
@@ -51,8 +53,14 @@ export function Sessions({ datacenter, node }: { readonly datacenter: string; re
         )}
       </Answer>
       {ended !== undefined && (
-        <Dialog title="End this session?" does="End" isDangerous onDone={end} onClose={() => setEnded(undefined)}>
-          <p>Whoever holds a lock by it loses that, and another may take it.</p>
+        <Dialog
+          title="Invalidate this session?"
+          does="Invalidate"
+          isDangerous
+          onDone={end}
+          onClose={() => setEnded(undefined)}
+        >
+          <p>Its locks are released, and other clients can acquire them.</p>
         </Dialog>
       )}
     </>

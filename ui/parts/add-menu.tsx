@@ -1,13 +1,13 @@
 /**
- * A menu that adds what is chosen in it: at once for those who point, and with a button for those who type, because arrow keys
- * choose each entry on their way.
+ * A dropdown that adds the selected item. Pointer users add it immediately; keyboard users confirm with a button,
+ * because the arrow keys select every item they pass.
  */
 import { useRef, useState } from 'preact/hooks'
 
 interface AddMenuProps {
-  /** "Add a policy" */
+  /** For example "Add a policy". */
   readonly label: string
-  /** Values with what they are called. */
+  /** Pairs of value and label. */
   readonly options: Iterable<readonly [string, string]>
   readonly onAdd: (value: string) => void
 }
@@ -35,7 +35,7 @@ export function AddMenu({ label, options, onAdd }: AddMenuProps) {
         onChange={({ currentTarget }) => {
           const { value } = currentTarget
           if (isTyping.current) return setChosen(value)
-          // The menu shows its label again, for the next one.
+          // Reset the dropdown to its label for the next selection.
           currentTarget.value = ''
           add(value)
         }}
@@ -52,7 +52,7 @@ export function AddMenu({ label, options, onAdd }: AddMenuProps) {
           type="button"
           class="small"
           onClick={() => {
-            // The button disappears, so the keyboard goes on from the menu.
+            // The button is about to disappear, so move the focus to the dropdown.
             menu.current?.focus()
             add(chosen)
           }}

@@ -1,34 +1,35 @@
 /**
- * Addresses: `/ui/<datacenter>/<page>/<what>`, as Consul has them, so that links that people kept lead to the right page.
+ * Client-side routing. URLs have the form `/ui/<datacenter>/<page>/<names…>`, as in Consul, so existing bookmarks still
+ * work.
  */
 import { computed, signal } from '@preact/signals'
 import { facts } from '../server/facts.ts'
 
 export const PAGES = ['federation', 'services', 'nodes', 'intentions', 'kv', 'config', 'acls', 'settings'] as const
-/** A page of the navigation. */
+/** A page in the navigation. */
 export type PageName = (typeof PAGES)[number]
 
-/** What Consul calls pages that have another name here. */
+/** Aliases for Consul UI pages that have a different name here. */
 const OTHER_NAMES: ReadonlyMap<string, PageName> = new Map([
   ['setting', 'settings'],
-  // Servers and their health, and the datacenters that are linked with this one.
+  // Consul's pages for server health and for linked datacenters.
   ['overview', 'federation'],
   ['peers', 'federation'],
 ])
 
-/** Where the user is. */
+/** The current route. */
 export interface Address {
   readonly datacenter: string
-  /** As the address has it; it may be none of PAGES. */
+  /** The page segment of the URL, which may not be one of PAGES. */
   readonly page: string
-  /** The names behind the page, decoded: a service; a service, "instances", a node and an ID. */
+  /** The decoded segments after the page, e.g. a service; or a service, "instances", a node and an ID. */
   readonly names: readonly string[]
   readonly query: URLSearchParams
 }
 
 const href = signal(location.pathname + location.search)
 
-/** Reads an address. What it leaves out is the datacenter of the server, and the first page. */
+/** Parses a URL. The defaults are the server's datacenter and the federation page. */
 export function parseAddress(text: string): Address {
   const { pathname, searchParams } = new URL(text, location.origin)
   const [datacenter = '', page = '', ...names] = pathname
@@ -49,14 +50,14 @@ function decode(part: string): string {
 
 export const address = computed(() => parseAddress(href.value))
 
-/** Makes the address of a page. Names may have any characters. */
+/** Builds a page's URL. Names are percent-encoded. */
 export function pathTo(datacenter: string, page: PageName, ...names: readonly string[]): string {
   return `/ui/${[datacenter, page, ...names].map(encodeURIComponent).join('/')}`
 }
 
 /**
- * The address of the same page in another datacenter. What it is about stays where the other may have it as well: nodes, their
- * instances, keys and auth methods belong to one datacenter.
+ * The URL of the current page in another datacenter. Nodes, instances, keys and auth methods are local to a datacenter,
+ * so their pages fall back to the parent list.
  */
 export function sameIn(datacenter: string): string {
   const { page, names } = address.value
@@ -66,16 +67,16 @@ export function sameIn(datacenter: string): string {
   return pathTo(datacenter, known, ...(isOfOne ? names.slice(0, 1) : names))
 }
 
-/** Goes to a page of this interface. */
+/** Navigates to a page of the UI. */
 export function goTo(path: string): void {
   history.pushState(null, '', path)
   href.value = path
   scrollTo(0, 0)
-  // Screen readers read the new title, and the keyboard goes on from there.
+  // Focus the heading, so that screen readers announce it and keyboard navigation continues from there.
   requestAnimationFrame(() => document.querySelector<HTMLElement>('h1')?.focus())
 }
 
-/** Puts a parameter into the address, or takes it out where it is empty, without a step in the history. */
+/** Sets a query parameter, or removes it if the value is empty, without adding a history entry. */
 export function setParameter(name: string, value: string): void {
   const url = new URL(href.value, location.origin)
   if (value === '') url.searchParams.delete(name)
@@ -84,7 +85,7 @@ export function setParameter(name: string, value: string): void {
   history.replaceState(null, '', href.value)
 }
 
-/** Has links within the interface change the page without loading everything anew. */
+/** Intercepts internal links, so that navigation does not reload the page. */
 export function followLinks(): void {
   addEventListener('popstate', () => {
     href.value = location.pathname + location.search

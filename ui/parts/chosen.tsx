@@ -1,22 +1,22 @@
 /**
- * A choice of several out of many: what is chosen can be taken out, and a menu has all others.
+ * A multi-select field: selected items are removable chips, and a dropdown offers the rest.
  */
 import { AddMenu } from './add-menu.tsx'
 
-/** What there is to choose from: values with what they are called. */
+/** Props of the multi-select. `options` maps values to labels. */
 export interface ChosenProps {
   readonly label: string
-  /** What the menu says: "Add a policy". */
+  /** The dropdown's label, e.g. "Add a policy". */
   readonly adds: string
   readonly values: readonly string[]
   readonly options: ReadonlyMap<string, string>
-  /** Said while nothing is chosen. */
+  /** Shown while nothing is selected. */
   readonly none?: string
   readonly onChange: (values: readonly string[]) => void
 }
 
 export function Chosen({ label, adds, values, options, none, onChange }: ChosenProps) {
-  const nothing = none ?? (options.size === 0 ? 'There are none yet.' : '')
+  const nothing = none ?? (options.size === 0 ? 'None available.' : '')
   const others = [...options].filter(([value]) => !values.includes(value))
   return (
     <fieldset class="chosen">

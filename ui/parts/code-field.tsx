@@ -1,20 +1,20 @@
 /**
- * A field for a text in JSON, YAML or HCL, coloured as it is typed, with the line marked that is wrong.
+ * A code editor for JSON, YAML or HCL, with syntax highlighting and a marker on the line with an error.
  *
- * It is an ordinary text area, whose letters cannot be seen, over the same text in colours: keyboards, screen readers and the
- * browser's own undo work as everywhere.
+ * It is a plain textarea with transparent text on top of a highlighted copy, so keyboards, screen readers and the
+ * browser's undo work normally.
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useId, useState } from 'preact/hooks'
 import type { Language, Problem } from './languages.ts'
 
-/** Longer texts are not coloured: that would be felt at each key. */
+/** Longer texts are not highlighted, because that would make typing lag. */
 const MAX_COLOURED_CHARACTERS = 60_000
 
 type Languages = typeof import('./languages.ts')
 let loading: Promise<Languages | undefined> | undefined
 
-/** Loads what knows the languages, once. Without it texts have no colours. */
+/** Lazy-loads the syntax highlighter once. Until then, text is shown without highlighting. */
 function useLanguages(): Languages | undefined {
   const [known, setKnown] = useState<Languages>()
   useEffect(() => {
@@ -29,7 +29,7 @@ function useLanguages(): Languages | undefined {
 
 export interface CodeProps {
   readonly text: string
-  /** None for plain text. */
+  /** Undefined for plain text. */
   readonly language: Language | undefined
 }
 
@@ -37,12 +37,12 @@ export interface CodeFieldProps extends CodeProps {
   readonly label: string
   readonly onInput: (text: string) => void
   readonly placeholder?: string
-  /** What a server has found wrong, and where; it counts before what the browser finds. */
+  /** An error reported by the server, with its line. Takes precedence over client-side errors. */
   readonly problem?: Problem | undefined
-  /** Why a server did not take it: the line is marked that it names. */
+  /** The server's rejection message. The line of the field that it names is marked. */
   readonly refusal?: string
   readonly isReadOnly?: boolean
-  /** Stands at the end of the label's line. */
+  /** Rendered at the end of the label's line. */
   readonly aside?: ComponentChildren
 }
 

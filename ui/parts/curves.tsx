@@ -1,25 +1,27 @@
 /**
- * Lines between two columns of a drawing.
+ * Connector lines between two columns of a diagram.
  */
 
-/** A line from the left column to the right one; heights in pixels from the top. */
+/** A line from the left column to the right one, with y positions in pixels. */
 export interface Curve {
   readonly from: number
   readonly to: number
-  /** How it looks: a class of the style sheet. */
+  /** A CSS class. */
   readonly look?: string | undefined
 }
 
-/** What lines are drawn with; all in pixels. */
+/** The geometry of the lines, in pixels. */
 export interface CurvesProps {
   readonly width: number
   readonly height: number
-  /** Where lines leave their height and where they have reached the other: before and after that they are level. */
+  /** The x range in which lines curve; they are horizontal outside it. */
   readonly bend: readonly [number, number]
   readonly lines: readonly Curve[]
 }
 
-/** Draws lines. Screen readers skip them: what they join says the same in words. */
+/**
+ * Draws the lines. They are hidden from screen readers, since the connected items carry the same information as text.
+ */
 export function Curves({ width, height, bend: [start, end], lines }: CurvesProps) {
   const middle = (start + end) / 2
   return (

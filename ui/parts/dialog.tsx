@@ -1,16 +1,16 @@
 /**
- * Windows that ask for something before it is done, and say why it was not.
+ * A modal dialog that confirms an action and shows the error if it fails.
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 
-/** A window that is open for as long as it is drawn. */
+/** Props of a dialog, which is open for as long as it is rendered. */
 export interface DialogProps {
   readonly title: string
-  /** What the button says that does it; without one the window only says something. */
+  /** The label of the confirm button; without it the dialog is informational. */
   readonly does?: string | undefined
   readonly isDangerous?: boolean
-  /** Does it with what was typed; the window stays open with the reason when it fails. */
+  /** Performs the action with the form data. If it fails, the dialog stays open and shows the error. */
   readonly onDone: (form: FormData) => Promise<void>
   readonly onClose: () => void
   readonly children: ComponentChildren

@@ -1,28 +1,31 @@
 /**
- * An edit of one record that others may change as well: what was begun with, what was made of it, and whether it can still
- * be saved.
+ * A hook for editing a record with optimistic concurrency: tracks the base version and the draft, and detects
+ * conflicts.
  */
 import { useState } from 'preact/hooks'
 import { isSame, OvertakenError, overwrite, textFor } from '../server/overwrite.ts'
 import { ask } from '../server/request.ts'
 
 interface EditOptions<R, D> {
-  /** The record as the page has it; of a new one, what it begins as. */
+  /** The record as currently loaded, or the initial values of a new one. */
   readonly record: R
-  /** What is edited of a record: alike for records that are alike. */
+  /** Extracts the editable fields. Equivalent records must give equal drafts. */
   readonly draftOf: (record: R) => D
-  /** Where it is read and written, in the datacenter that keeps it. */
+  /** The record's API path in the datacenter that owns it. */
   readonly path: string
 }
 
 export interface Edit<D> {
   readonly draft: D
   readonly change: (fields: Partial<D>) => void
-  /** Whether somebody else has changed the record since. */
+  /** Whether another client has changed the record since editing began. */
   readonly isOvertaken: boolean
-  /** Takes in what somebody else has changed; what both have changed becomes theirs. */
+  /** Merges the other client's changes into the draft. On a conflicting field, their value wins. */
   readonly take: () => Promise<void>
-  /** Writes over what was begun with. @throws OvertakenError where that has changed; RequestError */
+  /**
+   * Saves the draft if the record still matches the base version.
+   * @throws OvertakenError if it has changed; RequestError
+   */
   readonly save: (bodyOf: (draft: D) => object) => Promise<void>
 }
 
@@ -33,7 +36,7 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
 }: EditOptions<R, D>): Edit<D> {
   const [begun, setBegun] = useState(() => draftOf(record))
   const [draft, setDraft] = useState(begun)
-  /** What was shown or saved here: a copy of the record may still be on its way to this datacenter. */
+  /** Versions already shown or saved here, since replication to this datacenter may lag behind a save. */
   const [known, setKnown] = useState([textFor(begun)])
   const [isRefused, setRefused] = useState(false)
   const begin = (with_: D) => {
@@ -62,7 +65,7 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
   }
 }
 
-/** Theirs, with those fields of mine that they have left as they were. */
+/** Three-way merge: starts from `theirs` and applies the local changes to fields that they did not change. */
 function merged<D extends object>(begun: D, mine: D, theirs: D): D {
   const names = Object.keys({ ...theirs, ...mine }) as (keyof D)[]
   const kept = names.filter((name) => !isSame(mine[name], begun[name]) && isSame(theirs[name], begun[name]))

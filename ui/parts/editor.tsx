@@ -1,24 +1,24 @@
 /**
- * What the forms share that change one thing: whether somebody else has changed it meanwhile, and the buttons below.
+ * Components shared by record editors: the edit conflict banner and the form buttons.
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 
-/** What a form says while it saves. */
+/** The status text while a form is saving. */
 export const SAVING = 'Saving…'
 
-/** Says that nothing is saved over what somebody else has written, until it is taken in. */
+/** Warns that another client has changed the record, and offers to merge its changes. */
 export function Overtaken({ onTake }: { readonly onTake: () => Promise<void> }) {
   const [problem, setProblem] = useState('')
   const take = () => onTake().catch((thrown: Error) => setProblem(thrown.message))
   return (
     <div class="banner warning" role="alert">
-      <p>Somebody else has changed this since you began. Take their change in before you save yours.</p>
+      <p>Someone else changed this while you were editing. Merge their changes before you save.</p>
       <p class="actions">
         <button type="button" onClick={take}>
-          Take theirs in
+          Merge their changes
         </button>
-        <span class="soft">What both of you have changed becomes theirs.</span>
+        <span class="soft">Where you both changed a field, their value wins.</span>
       </p>
       {problem !== '' && <p class="wrong">{problem}</p>}
     </div>
@@ -27,17 +27,17 @@ export function Overtaken({ onTake }: { readonly onTake: () => Promise<void> }) 
 
 interface EditorButtonsProps {
   readonly isNew: boolean
-  /** Whether saving is refused anyway. */
+  /** Disables the save button. */
   readonly isDisabled?: boolean
-  /** How the last save went. */
+  /** The result of the last save. */
   readonly said: string
-  /** Absent: it cannot be deleted. */
+  /** Omit it if the record cannot be deleted. */
   readonly onDelete?: (() => void) | undefined
-  /** Further buttons. */
+  /** Additional buttons. */
   readonly children?: ComponentChildren
 }
 
-/** Saves the form that it stands in, says how that went, and deletes. */
+/** The form footer: save button, status text and delete button. */
 export function EditorButtons({ isNew, isDisabled = false, said, onDelete, children }: EditorButtonsProps) {
   return (
     <footer>

@@ -1,12 +1,12 @@
 /**
- * Health: one mark for how something is, by shape and colour and in words.
+ * Health indicators, which convey a status by shape, colour and text, and the list of health checks.
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Check, CheckCounts } from '../server/answers.ts'
 import { amount } from './parts.tsx'
 
-/** How something is. `unknown`: nobody can say. */
+/** A health status. `unknown` means that it cannot be determined. */
 export type Health = 'passing' | 'warning' | 'critical' | 'unknown'
 
 export const HEALTH_WORDS: Readonly<Record<Health, string>> = {
@@ -23,7 +23,10 @@ const SHAPES: Readonly<Record<Health, string>> = {
   unknown: 'M5 8h6',
 }
 
-/** Shows a health. @param props.words - beside it; without them it is named for those who cannot see it */
+/**
+ * Shows a health icon.
+ * @param props.words - the label next to it; without one, the status is still announced to screen readers
+ */
 export function Mark({ health, words }: { readonly health: Health; readonly words?: ComponentChildren }) {
   return (
     <span class={`mark ${health}${words === undefined ? ' alone' : ''}`}>
@@ -36,48 +39,48 @@ export function Mark({ health, words }: { readonly health: Health; readonly word
   )
 }
 
-/** The worst state of any check counts. */
+/** Aggregates check counts to the worst status. */
 export function healthOf({ ChecksWarning, ChecksCritical }: CheckCounts): Health {
   if (ChecksCritical > 0) return 'critical'
   return ChecksWarning > 0 ? 'warning' : 'passing'
 }
 
-/** How many checks are not as they should be, where there are such; the worst are told. */
+/** Shows the number of critical checks or, if there are none, of warnings. */
 export function FailingChecks({ of: { ChecksWarning, ChecksCritical } }: { readonly of: CheckCounts }) {
   if (ChecksCritical > 0) return <span class="wrong count">{amount(ChecksCritical, 'failing check')}</span>
   return ChecksWarning > 0 ? <span class="doubtful count">{amount(ChecksWarning, 'warning')}</span> : null
 }
 
-/** The health that the status of a check means. */
+/** Maps a check's status to a health value. */
 export function healthOfStatus(status: string): Health {
   return status === 'passing' || status === 'warning' ? status : 'critical'
 }
 
 const RANKS: Readonly<Record<Health, number>> = { critical: 0, warning: 1, unknown: 2, passing: 3 }
 
-/** Orders by health, the worst first. */
+/** Comparator that sorts by health, worst first. */
 export function worstFirst(left: Health, right: Health): number {
   return RANKS[left] - RANKS[right]
 }
 
-/** The worst health of some checks; without any, all is well. */
+/** The worst health among the checks; passing if there are none. */
 export function healthOfChecks(checks: readonly Check[]): Health {
   return checks.map(({ Status }) => healthOfStatus(Status)).sort(worstFirst)[0] ?? 'passing'
 }
 
-/** So many checks are shown, the worst first, before the user asks for all. */
+/** Number of checks shown, worst first, until the user expands the list. */
 const MANY = 50
 
 interface ChecksProps {
   readonly checks: readonly Check[]
-  /** The address of a service, where checks of several stand together. */
+  /** Returns a service's URL, for lists that mix the checks of several services. */
   readonly hrefOf?: (service: string) => string
 }
 
-/** What an instance or a node is checked for, and what each check last said. */
+/** Lists the health checks of an instance or node with their latest output. */
 export function Checks({ checks, hrefOf }: ChecksProps) {
   const [isAll, setAll] = useState(false)
-  if (checks.length === 0) return <p class="soft">Nothing checks it, so it counts as healthy.</p>
+  if (checks.length === 0) return <p class="soft">No health checks are defined, so it counts as healthy.</p>
   const sorted = checks.toSorted(
     (left, right) =>
       worstFirst(healthOfStatus(left.Status), healthOfStatus(right.Status)) || left.Name.localeCompare(right.Name),
@@ -103,7 +106,7 @@ export function Checks({ checks, hrefOf }: ChecksProps) {
               )}
             </p>
             {Notes !== '' && <p>{Notes}</p>}
-            {/* biome-ignore lint/a11y/noNoninteractiveTabindex: long output is scrolled by keyboard, too */}
+            {/* biome-ignore lint/a11y/noNoninteractiveTabindex: long output must be scrollable by keyboard */}
             {Output !== '' && <pre tabIndex={0}>{Output}</pre>}
           </li>
         ))}

@@ -1,36 +1,36 @@
 /**
- * What custom resources of Kubernetes make: it is changed there, and read here.
+ * The notice for objects that are managed by Kubernetes custom resources, and so are read-only in the UI.
  */
 import { Copyable } from './parts.tsx'
 
 type Meta = Readonly<Record<string, string>> | null | undefined
 
-/** Says whether a custom resource makes it. */
+/** Whether an object is managed by a custom resource. */
 export function isOfKubernetes(meta: Meta): boolean {
   return meta?.['external-source'] === 'kubernetes'
 }
 
 interface ManagedProps {
-  /** Of the config entry; the resource has the same without hyphens. */
+  /** The config entry kind; the resource name is the same without hyphens. */
   readonly kind: string
   readonly name: string
   readonly meta: Meta
 }
 
-/** Says where it is changed. */
+/** Tells the user where to edit the object. */
 export function ManagedByKubernetes({ kind, name, meta }: ManagedProps) {
   const datacenter = meta?.['consul.hashicorp.com/source-datacenter']
   return (
     <div class="banner">
       <p>
-        Managed by Kubernetes: change the custom resource of <bdi>{name}</bdi> in the cluster
+        Managed by Kubernetes: edit the custom resource for <bdi>{name}</bdi> in the cluster
         {datacenter && (
           <>
             {' '}
             of <bdi>{datacenter}</bdi>
           </>
         )}
-        . This finds it:
+        . To find it:
       </p>
       <Copyable text={`kubectl get ${kind.replaceAll('-', '')} --all-namespaces`} />
     </div>

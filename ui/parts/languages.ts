@@ -1,5 +1,5 @@
 /**
- * What a text in JSON, YAML or HCL is made of, and where it is wrong. Loaded only by pages that show such a text.
+ * Syntax highlighting and validation for JSON, YAML and HCL. Lazy-loaded by the pages that need it.
  */
 import { languages, Token, type TokenStream, tokenizeText } from 'prism-code-editor/prism'
 import 'prism-code-editor/prism/languages/hcl'
@@ -7,16 +7,16 @@ import 'prism-code-editor/prism/languages/json'
 import 'prism-code-editor/prism/languages/yaml'
 import { isNode, LineCounter, parseAllDocuments, parseDocument } from 'yaml'
 
-/** A language that can be told from plain text. */
+/** A supported language. */
 export type Language = 'json' | 'yaml' | 'hcl'
 
-/** A piece of a line; `kind` is empty for what has no colour of its own. */
+/** A token within a line; `kind` is empty for text that is not highlighted. */
 export interface Piece {
   readonly text: string
   readonly kind: 'name' | 'string' | 'value' | 'comment' | ''
 }
 
-/** What is wrong with a text, and in which line, the first being 1; 0 where that is not known. */
+/** An error in a text, with its 1-based line number; 0 if the line is unknown. */
 export interface Problem {
   readonly line: number
   readonly text: string
@@ -36,7 +36,7 @@ const KINDS: Readonly<Record<string, Piece['kind']>> = {
   comment: 'comment',
 }
 
-/** Divides a text into lines, and those into pieces. */
+/** Splits a text into lines of tokens. */
 export function linesOf(text: string, language: Language): readonly (readonly Piece[])[] {
   const lines: Piece[][] = [[]]
   const add = (tokens: TokenStream, kind: Piece['kind']) => {
@@ -56,7 +56,7 @@ export function linesOf(text: string, language: Language): readonly (readonly Pi
   return lines
 }
 
-/** Says what is wrong with a text, if anything. Of HCL only brackets are looked at; of rules in it the server knows the rest. */
+/** Returns the first syntax error, if any. For HCL only brackets are checked; the server validates ACL rules. */
 export function problemIn(text: string, language: Language): Problem | undefined {
   if (language === 'json') return jsonProblem(text)
   if (language === 'hcl') return bracketProblem(text)
@@ -68,7 +68,7 @@ export function problemIn(text: string, language: Language): Problem | undefined
 
 const CLOSES: Readonly<Record<string, string>> = { '}': '{', ']': '[', ')': '(' }
 
-/** Finds a bracket without its other one. Those in strings and comments are none. */
+/** Finds an unmatched bracket, ignoring strings and comments. */
 function bracketProblem(text: string): Problem | undefined {
   const open: { readonly bracket: string; readonly line: number }[] = []
   for (const [index, pieces] of linesOf(text, 'hcl').entries()) {
@@ -76,16 +76,16 @@ function bracketProblem(text: string): Problem | undefined {
     for (const [bracket] of code.matchAll(/[{}[\]()]/g)) {
       const opens = CLOSES[bracket]
       if (opens === undefined) open.push({ bracket, line: index + 1 })
-      else if (open.pop()?.bracket !== opens) return { line: index + 1, text: `This "${bracket}" closes nothing` }
+      else if (open.pop()?.bracket !== opens) return { line: index + 1, text: `Unexpected "${bracket}"` }
     }
   }
   const left = open.at(-1)
-  return left && { line: left.line, text: `This "${left.bracket}" is not closed` }
+  return left && { line: left.line, text: `Unclosed "${left.bracket}"` }
 }
 
 /**
- * Finds the line of a text in JSON or YAML that a refusal is about, such as "Sources[0].Type must be set": that of the field
- * which it names, or of what should have it. 0 where it names none.
+ * Finds the line in a JSON or YAML text that a server error such as "Sources[0].Type must be set" refers to: the named
+ * field, or its nearest existing parent. Returns 0 if the error names no field.
  */
 export function lineNamedBy(refusal: string, text: string): number {
   const lineCounter = new LineCounter()
@@ -106,7 +106,7 @@ function jsonProblem(text: string): Problem | undefined {
     return undefined
   } catch (thrown) {
     const { message } = thrown as Error
-    // Each browser says the place in its own way, and some not at all.
+    // Each browser reports the position differently, and some omit it.
     const line = /line (\d+)/.exec(message)?.[1]
     const at = /position (\d+)/.exec(message)?.[1]
     const lines = line ?? (at === undefined ? text : text.slice(0, Number(at))).split('\n').length

@@ -1,5 +1,5 @@
 /**
- * Logging in with a token, and out. The server says whose token it is before it is kept.
+ * Login and logout with an ACL token. The token is verified with the server before it is stored.
  */
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -9,7 +9,7 @@ import { ask, RequestError, token, useToken } from '../server/request.ts'
 
 export const isLoginOpen = signal(false)
 
-/** Answers with the token that the request carries. */
+/** The API route that returns the request's own token. */
 export const OWN_TOKEN = '/v1/acl/token/self'
 
 interface OwnToken {
@@ -17,9 +17,9 @@ interface OwnToken {
   readonly Description: string
 }
 
-/** Who is logged in, with the button that changes it. Without access control there is nothing to log in to. */
+/** Shows the current login with a button to log in or out. With ACLs disabled there is no login. */
 export function Account() {
-  if (!facts.accessControl) return <p class="soft">Everyone may do everything: there is no access control.</p>
+  if (!facts.accessControl) return <p class="soft">ACLs are disabled: everyone has full access.</p>
   if (token.value === '') {
     return (
       <button type="button" onClick={() => (isLoginOpen.value = true)}>
@@ -44,7 +44,7 @@ function LoggedIn() {
   )
 }
 
-/** The window in which a token is typed. */
+/** The login dialog. */
 export function Login() {
   const dialog = useRef<HTMLDialogElement>(null)
   const [problem, setProblem] = useState('')
@@ -65,7 +65,7 @@ export function Login() {
       isLoginOpen.value = false
     } catch (thrown) {
       const isUnknown = thrown instanceof RequestError && thrown.status === 403
-      setProblem(isUnknown ? 'The server knows no such token.' : (thrown as Error).message)
+      setProblem(isUnknown ? 'The server does not recognize this token.' : (thrown as Error).message)
     }
   }
   return (
@@ -77,7 +77,7 @@ export function Login() {
           <input name="token" type="password" autocomplete="off" required autofocus aria-describedby="login-hint" />
         </label>
         <p class="soft" id="login-hint">
-          It is kept for this tab until you log out or close it.
+          The token is stored for this tab until you log out or close the tab.
         </p>
         {problem !== '' && (
           <p class="wrong" role="alert">

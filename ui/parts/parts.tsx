@@ -1,5 +1,5 @@
 /**
- * Parts that all pages are made of: the page itself, and what stands in the place of an answer that there is not.
+ * Basic components for all pages: the page layout, loading, empty and error states, and small formatting helpers.
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -12,23 +12,23 @@ import { isLoginOpen } from './login.tsx'
 export interface PageProps {
   readonly title: string
   readonly datacenter: string
-  /** Whether the title is a name that people copy. */
+  /** Whether the title is a name, which gets a copy button. */
   readonly isName?: boolean
-  /** Beside the title: what can be done here. */
+  /** Action buttons next to the title. */
   readonly actions?: ComponentChildren
-  /** Above the title: where this belongs. */
+  /** Breadcrumbs above the title. */
   readonly above?: ComponentChildren
   readonly children: ComponentChildren
 }
 
-/** A page with its title, which is the tab's as well. */
+/** A page with its heading, which also sets the document title. */
 export function Page({ title, datacenter, isName = false, actions, above, children }: PageProps) {
   useEffect(() => {
     document.title = `${title} · ${datacenter} · Hanse`
   }, [title, datacenter])
   return (
     <>
-      {above !== undefined && <nav aria-label="Above this page">{above}</nav>}
+      {above !== undefined && <nav aria-label="Breadcrumb">{above}</nav>}
       <header class="title">
         <h1 tabIndex={-1}>
           <bdi>{title}</bdi>
@@ -41,7 +41,7 @@ export function Page({ title, datacenter, isName = false, actions, above, childr
   )
 }
 
-/** A message in the place of what is not there. */
+/** A placeholder message for empty and error states. */
 export function Notice({ title, children }: { readonly title: string; readonly children?: ComponentChildren }) {
   return (
     <div class="notice">
@@ -53,17 +53,17 @@ export function Notice({ title, children }: { readonly title: string; readonly c
 
 export interface AnswerProps<T> {
   readonly live: Live<T>
-  /** What the token has to allow, as rules name it: "service:read". */
+  /** The required ACL permission, e.g. "service:read". */
   readonly needs: string
-  /** What it takes to see all of it, where that is something else; empty where its parts say it. */
+  /** The permission needed to see all results, if different; empty if child components report it. */
   readonly needsForAll?: string
   readonly isEmpty?: (value: T) => boolean
-  /** Shown when there is nothing. */
+  /** Shown when the result is empty. */
   readonly empty?: ComponentChildren
   readonly children: (value: T) => ComponentChildren
 }
 
-/** Shows an answer; or that it is on its way, empty, refused, or cannot be had, and what to do then. */
+/** Renders a query result, or its loading, empty, permission denied or error state. */
 export function Answer<T>({ live, needs, needsForAll = rightsIn(needs), isEmpty, empty, children }: AnswerProps<T>) {
   const { value, error, isPartial } = live
   if (value === undefined) return error === undefined ? <Loading /> : <Failure error={error} needs={needs} />
@@ -74,13 +74,13 @@ export function Answer<T>({ live, needs, needsForAll = rightsIn(needs), isEmpty,
     <>
       {error !== undefined && (
         <p class="banner warning" role="alert">
-          This is how it was. It cannot be asked anew at the moment: {error.message}
+          This data may be stale. Failed to refresh it: {error.message}
         </p>
       )}
       {isNothing ? empty : children(value)}
       {!isNothing && isPartial && token.value !== '' && needsForAll !== '' && (
         <p class="soft">
-          Your token may not see everything here: it takes <Rights text={needsForAll} /> on all names.
+          Your token may not see everything here: that requires <Rights text={needsForAll} /> on all names.
         </p>
       )}
     </>
@@ -98,29 +98,29 @@ function Loading() {
 function Failure({ error, needs }: { readonly error: { status: number; message: string }; readonly needs: string }) {
   if (error.status === 403) return <NotPermitted needs={needs} message={error.message} />
   return (
-    <Notice title={error.status === 404 ? 'There is no such thing' : 'This cannot be shown'}>
+    <Notice title={error.status === 404 ? 'Not found' : 'Failed to load'}>
       <p class="said">{error.message}</p>
-      {error.status !== 404 && <p>It is tried again by itself.</p>}
+      {error.status !== 404 && <p>Retrying automatically.</p>}
       {error.status >= 500 && (
         <p>
-          <a href={`/ui/${encodeURIComponent(facts.datacenter)}/federation`}>See what is wrong in the federation</a>
+          <a href={`/ui/${encodeURIComponent(facts.datacenter)}/federation`}>Check the federation for problems</a>
         </p>
       )}
     </Notice>
   )
 }
 
-/** Says which right is missing, and lets the user log in. */
+/** Names the missing permission and offers to log in. */
 function NotPermitted({ needs, message }: { readonly needs: string; readonly message?: string }) {
-  // So the server calls a token that has ended, or was deleted.
+  // The server's error for an expired or deleted token.
   const isGone = message?.includes('ACL not found') === true
   return (
-    <Notice title={isGone ? 'Your token is no longer good' : 'Not permitted'}>
+    <Notice title={isGone ? 'Your token is no longer valid' : 'Permission denied'}>
       {isGone ? (
-        <p>It has ended, or somebody has deleted it.</p>
+        <p>It has expired or has been deleted.</p>
       ) : (
         <p>
-          {token.value === '' ? 'Without a token nothing is shown here.' : 'Your token does not allow it.'} It takes{' '}
+          {token.value === '' ? 'You need a token to see this.' : 'Your token does not allow this.'} It requires{' '}
           <Rights text={needs} />.
         </p>
       )}
@@ -134,7 +134,7 @@ function NotPermitted({ needs, message }: { readonly needs: string; readonly mes
 
 const RIGHT = /\b([a-z]+:[a-z]+)\b/
 
-/** The rights alone, without what they are on: "service:read and node:read". */
+/** Strips the resource names from a permission text, leaving e.g. "service:read and node:read". */
 function rightsIn(needs: string): string {
   return needs
     .split(RIGHT)
@@ -142,7 +142,7 @@ function rightsIn(needs: string): string {
     .join(' and ')
 }
 
-/** What a token has to allow, the rights set off from the words between them. */
+/** Renders a permission text with the permissions formatted as code. */
 function Rights({ text }: { readonly text: string }) {
   const parts = text.split(RIGHT)
   return <bdi>{parts.map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}</bdi>
@@ -150,13 +150,13 @@ function Rights({ text }: { readonly text: string }) {
 
 const COPIED = 'Copied'
 
-/** A button that copies a text, where the browser lets pages do so. */
+/** A copy-to-clipboard button. Hidden outside secure contexts, where the clipboard API is unavailable. */
 export function CopyButton({ text }: { readonly text: string }) {
   const [said, setSaid] = useState('')
   const copy = async () => {
     const done = await navigator.clipboard.writeText(text).then(
       () => COPIED,
-      () => 'Your browser does not allow it',
+      () => 'Your browser does not allow copying',
     )
     setSaid(done)
     setTimeout(() => setSaid(''), 2_000)
@@ -177,7 +177,7 @@ export function CopyButton({ text }: { readonly text: string }) {
   )
 }
 
-/** A text with a button that copies it. */
+/** A text with a copy button. */
 export function Copyable({ text }: { readonly text: string }) {
   return (
     <span class="copyable">
@@ -187,17 +187,17 @@ export function Copyable({ text }: { readonly text: string }) {
   )
 }
 
-/** So many of something: "1 node", "2 nodes". */
+/** A count with its pluralized noun: "1 node", "2 nodes". */
 export function amount(count: number, one: string, many = `${one}s`): string {
   return count === 1 ? `1 ${one}` : `${count} ${many}`
 }
 
-/** So many of all that there are: "2 of 5 nodes". */
+/** A count out of a total: "2 of 5 nodes". */
 export function amountShown(shown: number, all: number, one: string, many?: string): string {
   return shown === all ? amount(all, one, many) : `${shown} of ${amount(all, one, many)}`
 }
 
-/** A list of names with their values; those without a value are left out. */
+/** A definition list that omits rows with empty values. */
 export function Facts({ rows }: { readonly rows: readonly (readonly [string, ComponentChildren])[] }) {
   return (
     <dl class="facts">
@@ -225,19 +225,25 @@ const UNITS = [
 ] as const
 const relative = new Intl.RelativeTimeFormat('en', { numeric: 'auto' })
 
-/** A time in the user's zone, to the second. @param at - RFC 3339 */
+/**
+ * Formats a time in the user's time zone, to the second.
+ * @param at - RFC 3339
+ */
 export function exactTime(at: string): string {
   return new Date(at).toLocaleString(undefined, { dateStyle: 'full', timeStyle: 'long' })
 }
 
-/** A length of time in the largest unit of which there is one; negative for the past. */
+/** Converts a duration to a count of its largest whole unit; negative for the past. */
 export function parted(ms: number): readonly [number, (typeof UNITS)[number][0]] {
   const seconds = Math.round(ms / 1_000)
   const [unit, size] = UNITS.find(([, each]) => Math.abs(seconds) >= each) ?? ['second', 1]
   return [Math.trunc(seconds / size), unit]
 }
 
-/** A time as its distance from now; the exact one in the user's zone is shown on hover. @param props.at - RFC 3339 */
+/**
+ * A relative time, with the exact local time as a tooltip.
+ * @param props.at - RFC 3339
+ */
 export function When({ at }: { readonly at: string }) {
   return (
     <time dateTime={at} title={exactTime(at)}>

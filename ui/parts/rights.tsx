@@ -1,23 +1,23 @@
 /**
- * What the user's token allows, told before any work is typed. The server decides; what it has not said yet counts as allowed,
- * because it refuses in the end what it must.
+ * Checks the user's ACL permissions up front, before they fill in a form. Until the server responds, the action is
+ * assumed to be allowed, since the server enforces it anyway.
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { facts } from '../server/facts.ts'
 import { apiPath, ask, RequestError, token } from '../server/request.ts'
 
-/** While a name is typed the server is asked about it when the typing pauses. */
+/** Debounce for permission checks while the user types a name. */
 const PAUSE_MS = 300
 
-/** A right as refusals name it, and what it is on; nothing for what has no names. */
+/** An ACL permission and, for named resources, the name that it applies to. */
 export interface Right {
   readonly datacenter: string
-  /** "key:write" */
+  /** For example "key:write". */
   readonly right: string
   readonly on?: string
 }
 
-/** Says whether the token has a right. */
+/** Returns whether the user's token has a permission. */
 export function useMay({ datacenter, right, on = '' }: Right): boolean {
   const [isAllowed, setAllowed] = useState(true)
   const hasAsked = useRef(false)
@@ -33,7 +33,7 @@ export function useMay({ datacenter, right, on = '' }: Right): boolean {
         const answers = await (await ask(path, { method: 'POST', body, signal: stop.signal })).json()
         if (!stop.signal.aborted) setAllowed(answers[0]?.Allow !== false)
       } catch (thrown) {
-        // A server that does not answer now can refuse later; a token that it does not know allows nothing.
+        // Assume allowed if the server is unreachable, since it can still deny later. An unknown token allows nothing.
         if (!stop.signal.aborted) setAllowed(!(thrown instanceof RequestError && thrown.status === 403))
       }
     }
@@ -47,7 +47,7 @@ export function useMay({ datacenter, right, on = '' }: Right): boolean {
   return isAllowed
 }
 
-/** Says which right is missing to change what the page shows. */
+/** A banner that names the permission needed to edit the page's object. */
 export function Missing({ right, on = '' }: Omit<Right, 'datacenter'>) {
   return (
     <p class="banner">

@@ -1,13 +1,13 @@
 /**
- * Long lists: only the rows near the window are in the page, so that thousands cost no more than a screenful.
+ * A virtualized list: only rows near the viewport are in the DOM, so thousands cost no more than a screenful.
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 
-/** The height of a row, which the style sheet gives it (`--row`), in pixels: wide screens, then small ones. */
+/** Row height in pixels on wide and small screens. Must match `--row` in the style sheet. */
 const ROW_PX = [48, 68] as const
 const SMALL = matchMedia('(max-width: 760px)')
-/** Rows beyond the window: so many can be reached by Tab before more are drawn. */
+/** Overscan: rows rendered outside the viewport, so that Tab can reach them. */
 const MORE_ROWS = 12
 
 export interface RowsProps<T> {

@@ -1,32 +1,32 @@
 /**
- * Narrowing and ordering of lists. What is chosen stands in the address, so that it can be shared.
+ * Search, filters and sorting for lists. The state is stored in the URL, so that it can be shared.
  */
 import { address, setParameter } from './address.ts'
 import { amountShown } from './parts.tsx'
 import { Rows, type RowsProps } from './rows.tsx'
 
-/** A choice of one of a few. */
+/** A filter with a fixed set of options. */
 export interface Choice {
-  /** Its name in the address. */
+  /** The name of its query parameter. */
   readonly name: string
   readonly label: string
-  /** Values with what they are called; the first counts where none is chosen. */
+  /** Labels by value; the first is the default. */
   readonly options: Readonly<Record<string, string>>
 }
 
-/** The value that the address has for a choice. */
+/** A filter's current value from the URL. */
 export function chosen({ name, options }: Choice): string {
   const [first = ''] = Object.keys(options)
   const value = address.value.query.get(name) ?? first
   return Object.hasOwn(options, value) ? value : first
 }
 
-/** The text that is searched for, in small letters. */
+/** The current search text, in lower case. */
 export function searched(): string {
   return (address.value.query.get('search') ?? '').toLowerCase()
 }
 
-/** A field to search with, and choices beside it. */
+/** A search field with filters next to it. */
 export function Search({ label, choices }: { readonly label: string; readonly choices: readonly Choice[] }) {
   return (
     <search class="search">
@@ -59,15 +59,15 @@ export function Search({ label, choices }: { readonly label: string; readonly ch
 }
 
 interface FoundRowsProps<T> extends RowsProps<T> {
-  /** How many there are, whatever is searched for. */
+  /** The total number of items before filtering. */
   readonly all: number
-  /** What one of them is called: "node". */
+  /** The singular noun for an item, e.g. "node". */
   readonly one: string
-  /** What several are called, where that is more than an "s" at the end. */
+  /** The plural noun, if it is irregular. */
   readonly many?: string
 }
 
-/** Shows what is found of a list: how many of all, and each in a row. */
+/** Shows a filtered list with its count out of the total. */
 export function FoundRows<T>({ all, one, many, ...rows }: FoundRowsProps<T>) {
   return (
     <>
@@ -79,17 +79,17 @@ export function FoundRows<T>({ all, one, many, ...rows }: FoundRowsProps<T>) {
   )
 }
 
-/** What the address has of a list besides what narrows it. */
+/** Query parameters that are not filters, and so survive "Show all". */
 const KEPT = new Set(['in', 'sort', 'from', 'to'])
 
-/** Stands in the place of a list of which nothing fits. */
+/** The empty state of a list whose filters match nothing. */
 export function NothingFound() {
   const showAll = () => {
     for (const name of [...address.value.query.keys()]) if (!KEPT.has(name)) setParameter(name, '')
   }
   return (
     <div class="notice">
-      <h2>Nothing fits</h2>
+      <h2>No matches</h2>
       <button type="button" onClick={showAll}>
         Show all
       </button>

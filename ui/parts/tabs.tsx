@@ -1,15 +1,15 @@
 /**
- * Parts of a page, each with an address of its own.
+ * Tabs within a page, each with its own URL.
  */
 
-/** A part: its address, its name and how much there is, where that is known. */
+/** A tab's URL, title and optional item count. */
 export interface Tab {
   readonly href: string
   readonly title: string
   readonly count?: number | undefined
 }
 
-/** Leads to the parts of a page, and names the one that follows for those who cannot see the line below it. */
+/** Renders the tab links, plus a hidden heading that names the active tab for screen readers. */
 export function Tabs({
   label,
   tabs,

@@ -1,5 +1,5 @@
 /**
- * The editor of a text that others may change as well. It writes only over what it has shown, so that nobody's change is lost.
+ * A text editor with optimistic concurrency: it only overwrites the version that it has shown, so no update is lost.
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
@@ -7,32 +7,32 @@ import { CodeField } from './code-field.tsx'
 import { Dialog } from './dialog.tsx'
 import type { Language } from './languages.ts'
 
-/** A text with its version, and how it is written and removed. */
+/** A versioned text, with callbacks to save and delete it. */
 export interface TextEditorProps {
-  /** What the text is: "Value". */
+  /** The field's label, e.g. "Value". */
   readonly label: string
-  /** What is deleted: "app/colour". */
+  /** The name shown in the delete confirmation, e.g. "app/colour". */
   readonly what: string
-  /** Undefined where it cannot be edited as a text. */
+  /** Undefined if the value cannot be edited as text. */
   readonly text: string | undefined
-  /** What is shown where it cannot. */
+  /** Shown if the value cannot be edited as text. */
   readonly instead?: ComponentChildren
   readonly language: Language | undefined
-  /** Stands above the text, at its end. */
+  /** Rendered at the end of the label's line. */
   readonly aside?: ComponentChildren
   readonly version: number
-  /** Whether the user's token may change it. */
+  /** Set if the user's token cannot change the text. */
   readonly isReadOnly: boolean
-  /** Writes over a version, and answers whether it was still that one. */
+  /** Saves with check-and-set against a version, and returns whether that succeeded. */
   readonly save: (text: string, over: number) => Promise<boolean>
-  /** Removes a version likewise. */
+  /** Deletes with check-and-set against a version, and returns whether that succeeded. */
   readonly remove: (over: number) => Promise<boolean>
   readonly onDeleted: () => void
 }
 
 export function TextEditor({ label, what, text: newest, version, language, ...props }: TextEditorProps) {
   const { instead, aside, isReadOnly, save, remove, onDeleted } = props
-  // What is being edited stays as it is while others write.
+  // The base version stays fixed while other clients write.
   const [begun, setBegun] = useState({ text: newest, version })
   const [typed, setTyped] = useState<string>()
   const [said, setSaid] = useState('')
@@ -54,33 +54,33 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
     try {
-      // It was not overtaken, else it could not be saved.
+      // There is no conflict here, because a conflict disables the save button.
       if (await save(typed ?? '', version)) {
         setSaved({ text: typed ?? '', over: version })
         setTyped(undefined)
         setSaid('Saved.')
-      } else setSaid('Not saved: somebody else has changed it meanwhile.')
+      } else setSaid('Not saved: someone else has changed it in the meantime.')
     } catch (thrown) {
       setSaid('Not saved.')
       setRefusal((thrown as Error).message)
     }
   }
   const removeShown = async () => {
-    if (!(await remove(version))) throw new Error('Not deleted: somebody else has changed it meanwhile')
+    if (!(await remove(version))) throw new Error('Not deleted: someone else has changed it in the meantime')
     onDeleted()
   }
   return (
     <>
       {isOvertaken && (
         <div class="banner warning" role="alert">
-          <p>Somebody else has changed this since you began. Theirs is:</p>
-          <pre>{newest ?? 'no text'}</pre>
+          <p>Someone else changed this while you were editing. Their version:</p>
+          <pre>{newest ?? 'binary value'}</pre>
           <p class="actions">
             <button type="button" onClick={() => setTyped(undefined)}>
-              Take theirs
+              Use their version
             </button>
             <button type="button" onClick={() => setBegun({ text: newest, version })}>
-              Keep mine, to be saved over it
+              Keep mine and overwrite theirs
             </button>
           </p>
         </div>
@@ -116,7 +116,7 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
       {isDeleting && (
         <Dialog title="Delete this?" does="Delete" isDangerous onDone={removeShown} onClose={() => setDeleting(false)}>
           <p>
-            <bdi>{what}</bdi> is gone then, with all that it holds.
+            <bdi>{what}</bdi> and its contents will be deleted.
           </p>
         </Dialog>
       )}

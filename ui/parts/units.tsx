@@ -1,24 +1,27 @@
 /**
- * Amounts in words: how long calls take, and since when something is as it is.
+ * Formatting of latencies, data rates and durations.
  */
 import { currentMs } from '../server/clock.ts'
 import { exactTime, parted } from './parts.tsx'
 
-/** Milliseconds; one decimal below 10. */
+/** Formats milliseconds, with one decimal below 10. */
 export function msText(ms: number): string {
   return ms < 10 ? `${ms.toFixed(1)} ms` : `${Math.round(ms)} ms`
 }
 
 const RATES = ['B/s', 'kB/s', 'MB/s', 'GB/s', 'TB/s'] as const
 
-/** Bytes per second, with two digits or three. */
+/** Formats bytes per second with two or three significant digits. */
 export function rateText(bytesPerSecond: number): string {
   const step = Math.min(RATES.length - 1, Math.floor(Math.log10(Math.max(bytesPerSecond, 1)) / 3))
   const value = bytesPerSecond / 1_000 ** step
   return `${value < 10 && step > 0 ? value.toFixed(1) : Math.round(value)} ${RATES[step]}`
 }
 
-/** How long something has lasted: "3 minutes"; since when exactly is shown on hover. @param props.since - RFC 3339 */
+/**
+ * The time elapsed since a moment, e.g. "3 minutes", with the exact start as a tooltip.
+ * @param props.since - RFC 3339
+ */
 export function Lasting({ since }: { readonly since: string }) {
   const [count, unit] = parted(new Date(since).getTime() - currentMs())
   const text = new Intl.NumberFormat('en', { style: 'unit', unit, unitDisplay: 'long' }).format(Math.abs(count))

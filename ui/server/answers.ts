@@ -1,16 +1,16 @@
 /**
- * Answers of the HTTP API, as far as pages show them. What Go writes for an empty list may be null.
+ * Types of the HTTP API responses, limited to the fields that the UI shows. As in Go, an empty list may be null.
  */
 import type { RouteMatch } from './route-match.ts'
 
-/** How many checks of a service or node are in each state. */
+/** The number of a service's or node's checks in each state. */
 export interface CheckCounts {
   readonly ChecksPassing: number
   readonly ChecksWarning: number
   readonly ChecksCritical: number
 }
 
-/** A service in the list of all. */
+/** An item in the service list. */
 export interface ServiceSummary extends CheckCounts {
   readonly Name: string
   readonly Kind: string
@@ -18,21 +18,21 @@ export interface ServiceSummary extends CheckCounts {
   readonly ExternalSources: readonly string[]
   readonly InstanceCount: number
   readonly ConnectedWithProxy: boolean
-  /** Whom its sidecars are registered to call; no datacenter is their own. */
+  /** The upstreams that its sidecars are registered with; an empty datacenter means the local one. */
   readonly Calls: readonly { readonly Name: string; readonly Datacenter: string }[]
 }
 
-/** A node in the list of all. */
+/** An item in the node list. */
 export interface NodeSummary extends CheckCounts {
   readonly ID: string
   readonly Node: string
   readonly Address: string
   readonly ServiceCount: number
-  /** The port of the server on it; 0 where there is none. */
+  /** The server's RPC port; 0 if the node is not a server. */
   readonly ServerPort: number
 }
 
-/** A check, and what it last said. */
+/** A health check with its latest output. */
 export interface Check {
   readonly CheckID: string
   readonly Name: string
@@ -43,23 +43,23 @@ export interface Check {
   readonly ServiceName: string
 }
 
-/** An instance in the list of a service. */
+/** An item in a service's instance list. */
 export interface InstanceSummary extends CheckCounts {
   readonly ID: string
   readonly Node: string
   readonly Address: string
   readonly Port: number
-  /** The names of checks that do not pass. */
+  /** The names of the checks that are not passing. */
   readonly Failing: readonly string[]
 }
 
-/** An address that something is reached at. */
+/** A host and port. */
 export interface ServiceAddress {
   readonly Address: string
   readonly Port: number
 }
 
-/** What a sidecar proxy is registered with. */
+/** The `Proxy` section of a sidecar's registration. */
 export interface ProxyConfig {
   readonly DestinationServiceName?: string
   readonly Mode?: string
@@ -86,7 +86,7 @@ export interface ProxyConfig {
   }
 }
 
-/** What runs on a node. */
+/** A service registered on a node. */
 export interface RunningService {
   readonly ID: string
   readonly Service: string
@@ -106,17 +106,17 @@ export interface Instance {
   readonly Checks: readonly Check[]
 }
 
-/** A proxy that gets its configuration from a server. */
+/** A proxy that is connected to a server for its configuration. */
 export interface FollowingProxy {
   readonly ID: string
   readonly Node: string
-  /** The ID of the instance that it speaks for. */
+  /** The ID of the service instance that it proxies. */
   readonly ServiceID: string
-  /** What an Envoy does not take. */
+  /** The xDS updates that Envoy has rejected (NACKs). */
   readonly Refusals: readonly { readonly Kind: string; readonly Names: readonly string[]; readonly Reason: string }[]
 }
 
-/** The proxies of a datacenter, with the servers that did not name theirs. */
+/** A datacenter's connected proxies, and the servers that failed to report theirs. */
 export interface FollowingProxies {
   readonly Proxies: readonly FollowingProxy[]
   readonly Silent: readonly { readonly Node: string }[]
@@ -133,15 +133,15 @@ export interface NodeServices {
   readonly Services: readonly RunningService[] | null
 }
 
-/** Who may call whom, or not. */
+/** An intention, which allows or denies calls from a source to a destination. */
 export interface Intention {
   readonly SourceName: string
-  /** The datacenter that the callers are in; absent for callers of all. */
+  /** The source's datacenter; absent for any. */
   readonly SourceDatacenter?: string
-  /** Set where the callers are of a peer, and so no services of this federation. */
+  /** Set if the source is in a cluster peer rather than in this federation. */
   readonly SourcePeer?: string
   readonly DestinationName: string
-  /** Empty where requests are judged one by one. */
+  /** Empty for an L7 intention, which has permissions instead. */
   readonly Action?: string
   readonly Permissions?: readonly Permission[] | null
   readonly Description?: string
@@ -150,14 +150,14 @@ export interface Intention {
   readonly ModifyIndex?: number
 }
 
-/** Allows or denies some requests of an intention. */
+/** An L7 permission, which allows or denies matching requests. */
 export interface Permission {
   readonly Action: string
   readonly HTTP?: RequestConditions | null
   readonly JWT?: unknown
 }
 
-/** What a request must be like; all that is said must be so. */
+/** An HTTP request match; all given conditions must be met. */
 export interface RequestConditions {
   readonly PathExact?: string
   readonly PathPrefix?: string
@@ -166,7 +166,7 @@ export interface RequestConditions {
   readonly Header?: readonly HeaderCondition[] | null
 }
 
-/** What a header must be like. */
+/** An HTTP header match. */
 export interface HeaderCondition {
   readonly Name: string
   readonly Present?: boolean
@@ -183,16 +183,16 @@ export interface HeaderCondition {
 export interface KeyEntry {
   readonly Key: string
   readonly Value: string | null
-  /** What programs mark it with. */
+  /** Opaque, application-defined flags. */
   readonly Flags: number
   readonly ModifyIndex: number
   readonly Session?: string
 }
 
-/** A config entry; what else it has depends on its kind. */
+/** A config entry. Its other fields depend on its kind. */
 export interface ConfigEntry {
   readonly Kind: string
-  /** The entry `mesh` has none. */
+  /** Absent for the `mesh` entry. */
   readonly Name?: string
   readonly Meta?: Readonly<Record<string, string>> | null
   readonly Hash?: number
@@ -200,16 +200,16 @@ export interface ConfigEntry {
   readonly ModifyIndex: number
 }
 
-/** Where a request to a service goes, as config entries say together. */
+/** A service's discovery chain, compiled from its config entries. */
 export interface DiscoveryChain {
-  /** Whether none has a say in it. */
+  /** True if no config entry affects the chain. */
   readonly Default?: boolean
   readonly StartNode: string
   readonly Nodes: Readonly<Record<string, ChainNode>>
   readonly Targets: Readonly<Record<string, ChainTarget>>
 }
 
-/** One step of a discovery chain. */
+/** A node of a discovery chain. */
 export interface ChainNode {
   readonly Type: 'router' | 'splitter' | 'resolver'
   readonly Name: string
@@ -225,22 +225,22 @@ export interface ChainNode {
   }
 }
 
-/** The instances at the end of a discovery chain. */
+/** A set of instances that a discovery chain resolves to. */
 export interface ChainTarget {
   readonly Service: string
   readonly ServiceSubset?: string
   readonly Datacenter: string
-  /** Which instances belong to the subset; all where it says nothing. */
+  /** Selects the subset's instances; all if empty. */
   readonly Subset?: { readonly Filter?: string; readonly OnlyPassing?: boolean }
 }
 
-/** A session of a node: what its locks depend on. */
+/** A lock session on a node. */
 export interface Session {
   readonly ID: string
   readonly Node: string
   readonly Name: string
-  /** What becomes of its locks when it ends. */
+  /** What happens to its locks when it is invalidated. */
   readonly Behavior: string
-  /** Empty where it does not end by itself. */
+  /** Empty if it does not expire. */
   readonly TTL: string
 }

@@ -1,5 +1,5 @@
 /**
- * The time, as pages tell it: "3 minutes ago" grows older while it is looked at.
+ * A reactive clock, so that relative times such as "3 minutes ago" update while the page is visible.
  */
 import { signal } from '@preact/signals'
 
@@ -9,7 +9,7 @@ setInterval(() => {
   if (!document.hidden) tick.value = Date.now()
 }, TICK_MS)
 
-/** Milliseconds since 1970. What is drawn with it is drawn anew as time goes on. */
+/** The current Unix time in milliseconds. A component that reads it re-renders every second. */
 export function currentMs(): number {
   return Math.max(tick.value, Date.now())
 }

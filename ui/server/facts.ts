@@ -1,21 +1,21 @@
 /**
- * Facts that the server writes into the page, so that nobody has to ask for them.
+ * Bootstrap data that the server embeds in the HTML page, which saves a request.
  */
 
-/** A kind of config entry. */
+/** Metadata about a config entry kind. */
 export interface EntryKind {
   readonly about: string
-  /** What a writer needs the right to write. */
+  /** The ACL resource that requires write permission. */
   readonly write: 'service' | 'intention' | 'mesh'
-  /** An entry to begin with, where people write this kind. */
+  /** An example entry, for kinds that users can create. */
   readonly example?: Readonly<Record<string, unknown>>
 }
 
-/** The server that the page came from. */
+/** Information about the server that serves the UI. */
 export interface Facts {
   readonly datacenter: string
   readonly primaryDatacenter: string
-  /** Whether there is access control: whoever has no token may see nothing then. */
+  /** Whether ACLs are enabled, in which case anonymous users may see nothing. */
   readonly accessControl: boolean
   readonly version: string
   readonly entryKinds: Readonly<Record<string, EntryKind>>

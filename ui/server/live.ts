@@ -1,8 +1,8 @@
 /**
- * Live answers: what a page shows is asked again as soon as it changes, by blocking queries, and not while nobody looks.
+ * Live data: hooks that refresh API resources with blocking queries, and pause while the page is hidden.
  *
- * A browser keeps six connections to a server. Each resource is therefore asked for once, however many parts of the page
- * show it; what cannot wait for a change is asked every few seconds, three at a time.
+ * A browser allows six connections per server. So each resource is fetched once and shared by all components that show
+ * it, and resources without blocking queries are polled every few seconds, three at a time.
  */
 import { effect, type Signal, signal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
@@ -14,17 +14,17 @@ const POLL_MS = 3_000
 const RETRY_MS = 1_000
 const MAX_RETRY_MS = 10_000
 const MAX_POLLS_AT_ONCE = 3
-/** Between two answers: what changes all the time is not drawn more often; for each entry of a long list a little more. */
+/** Minimum time between two responses, which throttles re-rendering. It grows with the length of a list. */
 const GAP_MS = 250
 const GAP_PER_ENTRY_MS = 0.4
 const LINGER_MS = 500
 
-/** What is known of a resource; nothing yet where it is empty. */
+/** The state of a resource; empty while it is loading. */
 export interface Live<T> {
   readonly value?: T
-  /** Why the last question failed. A value beside it is the one from before. */
+  /** The error of the last request. Any value next to it is from an earlier response. */
   readonly error?: RequestError
-  /** Whether the token may not see all of it. */
+  /** Whether the result may be filtered by ACLs. */
   readonly isPartial?: boolean
 }
 
@@ -43,18 +43,21 @@ class Resource {
     this.#polls = polls
   }
 
-  /** Follows the resource until all its users have called the function that they get, and a little longer. */
+  /**
+   * Subscribes to the resource and returns an unsubscribe function. Fetching stops shortly after the last subscriber
+   * leaves.
+   */
   use(): () => void {
     if (this.#users++ === 0 && !this.#isFollowed) {
       this.#isFollowed = true
-      // It may have been let go after a page was drawn with it, and before the page says that it uses it.
+      // The resource may have been evicted between a component's render and its subscription.
       if (!resources.has(this.#key)) resources.set(this.#key, this)
       this.#stop = new AbortController()
       void this.#follow(this.#stop.signal)
     }
     return () => {
       this.#users--
-      // The next page may show it as well, and has not begun yet.
+      // Linger, because the next page may use the resource too but has not mounted yet.
       setTimeout(() => {
         if (this.#users > 0 || !this.#isFollowed) return
         this.#isFollowed = false
@@ -79,7 +82,7 @@ class Resource {
         else index = await changed(ended)
       } catch (thrown) {
         if (ended.aborted || leave.signal.aborted) continue
-        const error = thrown instanceof RequestError ? thrown : new RequestError(0, 'The answer cannot be read')
+        const error = thrown instanceof RequestError ? thrown : new RequestError(0, 'Failed to parse the response')
         this.answer.value = { ...this.answer.value, error }
         index = 0
         await pause(Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** failures++), ended)
@@ -89,13 +92,13 @@ class Resource {
     }
   }
 
-  /** Long lists cost the server more, and nobody reads them that fast. */
+  /** Long lists cost the server more, and users cannot read them that fast anyway. */
   #gapMs(): number {
     const { value } = this.answer.value
     return GAP_MS + (Array.isArray(value) ? value.length * GAP_PER_ENTRY_MS : 0)
   }
 
-  /** @returns the index to wait for; 0 where the resource has none */
+  /** @returns the index for the next blocking query; 0 if the resource has none */
   async #ask(index: number, stop: AbortSignal): Promise<number> {
     const isWait = index > 0
     if (!isWait) await turn()
@@ -108,7 +111,7 @@ class Resource {
       const isPartial = isHidden || headers.get('X-Consul-Results-Filtered-By-Acls') === 'true'
       this.answer.value = { value, isPartial }
       const next = this.#polls ? 0 : Number(headers.get('X-Consul-Index') ?? 0)
-      // After a restore indexes begin anew.
+      // The index goes backwards after a snapshot restore.
       return next < index ? 0 : next
     } finally {
       if (!isWait) turnEnds()
@@ -127,13 +130,13 @@ function resourceOf(key: string, path: string, polls: boolean): Resource {
 }
 
 /**
- * Follows resources for as long as the component is shown.
+ * Watches resources while the component is mounted.
  *
- * @param options.polls - asks every few seconds instead of keeping a connection for each, which there would be too few of
+ * @param options.polls - poll every few seconds instead of holding one of the browser's few connections per resource
  */
 export function useLives<T>(paths: readonly string[], { polls = false } = {}): readonly Live<T>[] {
   const keyOf = (path: string) => `${token.value} ${polls} ${path}`
-  // Kept from one drawing to the next, so that the answers shown are those of the resources that are followed.
+  // Memoized, so that the results shown come from the resources that are subscribed to.
   const shown = useMemo(() => paths.map((path) => resourceOf(keyOf(path), path, polls)), [paths.map(keyOf).join('\n')])
   useEffect(() => {
     const ends = shown.map((resource) => resource.use())
@@ -141,11 +144,11 @@ export function useLives<T>(paths: readonly string[], { polls = false } = {}): r
       for (const end of ends) end()
     }
   }, [shown])
-  // Whoever asks for a resource knows the shape of its answer.
+  // The caller knows the response type.
   return shown.map(({ answer }) => answer.value as Live<T>)
 }
 
-/** Follows one resource, or none where there is no path. */
+/** Watches one resource, or nothing if the path is undefined. */
 export function useLive<T>(path: string | undefined): Live<T> {
   return useLives<T>(path === undefined ? [] : [path])[0] ?? {}
 }
@@ -163,7 +166,7 @@ function turnEnds(): void {
   waiting.shift()?.()
 }
 
-/** Waits until the page can be seen. */
+/** Waits until the page is visible. */
 async function seen(ended: AbortSignal): Promise<void> {
   while (document.hidden && !ended.aborted) {
     await new Promise<void>((resolve) => {
@@ -173,7 +176,10 @@ async function seen(ended: AbortSignal): Promise<void> {
   }
 }
 
-/** Without live updates: waits for a change that was made here, or until there are live updates. @returns no index */
+/**
+ * With live updates off, waits for a change made in this UI or for live updates to be turned on.
+ * @returns 0, for no blocking query
+ */
 async function changed(ended: AbortSignal): Promise<0> {
   const before = changes.value
   let stop = () => {}
@@ -191,7 +197,7 @@ function pause(ms: number, ended: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = () => {
       clearTimeout(timer)
-      // A page that is open for days pauses often, and one signal goes with it all the time.
+      // Remove the listener: the signal lives as long as the page, and pauses are frequent.
       ended.removeEventListener('abort', end)
       resolve()
     }

@@ -1,45 +1,48 @@
 /**
- * Writes over what was shown, and over nothing else. What somebody has taken away meanwhile does not come back with a form
- * that still has it, whether or not the page is kept up to date.
+ * Check-and-set writes that only overwrite the version that the user saw. A stale form cannot restore something that
+ * another client has removed, even with live updates off.
  */
 import { ask, changes, RequestError, withQuery } from './request.ts'
 
 const CHANGED = 409
-/** A write is tried again, because neighbours share the index: all intentions of a service have the same. */
+/** Retry on conflict, because sibling records can share an index: all intentions of a service have the same one. */
 const MAX_TRIES = 5
 
-/** Somebody else has changed what was to be written over. */
+/** Another client has changed the record being overwritten. */
 export class OvertakenError extends Error {
   constructor() {
-    super('somebody else has changed this since you began')
+    super('someone else changed this while you were editing')
   }
 }
 
-/** A change of one record. */
+/** An update of one record. */
 export interface Overwrite<R, D> {
-  /** Where it is read and written, in the datacenter that keeps it. */
+  /** The record's API path in the datacenter that owns it. */
   readonly path: string
-  /** What of a record is compared: without its indexes, which only the server sets. */
+  /** Extracts the fields to compare, without the server-set indexes. */
   readonly draftOf: (record: R) => D
-  /** What the change was made on. */
+  /** The version that the edit was based on. */
   readonly shown: D
   readonly body: object
 }
 
-/** A value as text that is the same whatever the order of its names, which other servers may change. */
+/** Serializes a value with sorted keys, since other servers may reorder them. */
 export function textFor(value: unknown): string {
   const inOrder = (_: string, part: unknown) =>
     typeof part === 'object' && part !== null && !Array.isArray(part)
       ? Object.fromEntries(Object.entries(part).toSorted(([one], [other]) => (one < other ? -1 : 1)))
       : part
-  // What is not set has no text.
+  // JSON.stringify returns undefined for undefined.
   return JSON.stringify(value, inOrder) ?? ''
 }
 
-/** Says whether two values are alike, as JSON. */
+/** Whether two values are equal as JSON. */
 export const isSame = (one: unknown, other: unknown): boolean => textFor(one) === textFor(other)
 
-/** Writes a record, and returns the answer. @throws OvertakenError where it is not what was shown; RequestError */
+/**
+ * Writes a record and returns the response.
+ * @throws OvertakenError if the record differs from the version shown; RequestError
+ */
 export async function overwrite<R extends { readonly ModifyIndex?: number }, D>(
   how: Overwrite<R, D>,
 ): Promise<unknown> {
@@ -47,7 +50,7 @@ export async function overwrite<R extends { readonly ModifyIndex?: number }, D>(
   for (let tries = 1; ; tries++) {
     const now: R = await (await ask(path)).json()
     if (!isSame(draftOf(now), shown)) {
-      // Pages that are not kept up to date show it then.
+      // Trigger a refresh on pages without live updates.
       changes.value++
       throw new OvertakenError()
     }

@@ -1,27 +1,29 @@
 /**
- * Requests to the HTTP API, with the user's token in a header. The token is kept for this tab alone, and never in an address.
+ * The UI's HTTP API client. The user's token is sent in a header, stored for this tab only, and never put in a URL.
  */
 import { signal } from '@preact/signals'
 
 const STORED = 'hanse-token'
 export const token = signal(sessionStorage.getItem(STORED) ?? '')
 
-/** Logs in with a token, or out with none. */
+/** Logs in with a token, or logs out if it is empty. */
 export function useToken(secret: string): void {
   if (secret === '') sessionStorage.removeItem(STORED)
   else sessionStorage.setItem(STORED, secret)
   token.value = secret
 }
 
-/** Counts what was changed here: whoever shows it asks anew. */
+/** Incremented after every write from this UI, so that views refresh. */
 export const changes = signal(0)
 
-/** What the server says with every answer that it lacks: "primary "dc1" unreachable since …"; empty while all is well. */
+/**
+ * The `X-Hanse-Degraded` header of the last response, e.g. "primary "dc1" unreachable since …"; empty while healthy.
+ */
 export const lacking = signal('')
 
-/** An answer with the status of an error, or no answer at all. */
+/** An HTTP error response or a network failure. */
 export class RequestError extends Error {
-  /** Of HTTP; 0 where nobody answered. */
+  /** The HTTP status; 0 for a network failure. */
   readonly status: number
 
   constructor(status: number, message: string) {
@@ -30,36 +32,42 @@ export class RequestError extends Error {
   }
 }
 
-/** How a request differs from a plain GET with the user's token. */
+/** Request options. The default is a GET with the user's token. */
 export interface AskOptions {
   readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE'
   readonly body?: string
   readonly signal?: AbortSignal
-  /** Another token than the user's. */
+  /** Overrides the user's token. */
   readonly secret?: string
 }
 
-/** Asks the server. @throws RequestError; AbortError when `signal` ends it */
+/**
+ * Sends an API request.
+ * @throws RequestError; AbortError if `signal` aborts
+ */
 export async function ask(path: string, options: AskOptions = {}): Promise<Response> {
   const { secret = token.value, ...init } = options
   let response: Response
   try {
     const headers: HeadersInit = secret === '' ? {} : { 'X-Consul-Token': secret }
-    // Answers hold tokens and values, which a browser would keep on its disk.
+    // Responses contain tokens and KV values, which must not end up in the browser's disk cache.
     response = await fetch(path, { ...init, headers, cache: 'no-store' })
   } catch (thrown) {
     if (options.signal?.aborted) throw thrown
-    throw new RequestError(0, 'The server does not answer')
+    throw new RequestError(0, 'The server is not responding')
   }
   lacking.value = response.headers.get('X-Hanse-Degraded') ?? ''
   if (response.ok) {
     if ((init.method ?? 'GET') !== 'GET') changes.value++
     return response
   }
-  throw new RequestError(response.status, (await response.text()).trim() || `The server answered ${response.status}`)
+  throw new RequestError(
+    response.status,
+    (await response.text()).trim() || `The server returned status ${response.status}`,
+  )
 }
 
-/** Says whether there is something at a path, so that what is made anew replaces nothing. */
+/** Whether an object exists at a path. Used so that a create does not overwrite anything. */
 export async function isThere(path: string): Promise<boolean> {
   try {
     await ask(path)
@@ -70,7 +78,7 @@ export async function isThere(path: string): Promise<boolean> {
   }
 }
 
-/** Adds parameters to a path; those without a value are left out. */
+/** Appends query parameters to a path, skipping undefined ones. */
 export function withQuery(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
   const given = Object.entries(query).filter(([, value]) => value !== undefined)
   if (given.length === 0) return path
@@ -78,7 +86,7 @@ export function withQuery(path: string, query: Readonly<Record<string, string | 
   return `${path}${path.includes('?') ? '&' : '?'}${text}`
 }
 
-/** Makes the path of an API with names in it, asked of a datacenter. */
+/** Builds an API path from a base path and names, for a given datacenter. */
 export function apiPath(datacenter: string, path: string, ...names: readonly string[]): string {
   return withQuery([path, ...names.map(encodeURIComponent)].join('/'), { dc: datacenter })
 }

@@ -1,8 +1,8 @@
 /**
- * What a request must be like to take a route, in words.
+ * Describes a service-router route's match conditions as text.
  */
 
-/** A header or a parameter of the address that a route asks for. */
+/** A header or query parameter match. */
 interface Condition {
   readonly Name: string
   readonly Present?: boolean
@@ -34,7 +34,7 @@ const TESTS = {
   Regex: 'matches',
 } as const
 
-/** Says what a route takes; the last takes all that no other did. */
+/** Describes the requests that a route matches. The default route matches all remaining ones. */
 export function matchText(match: RouteMatch | null | undefined): string {
   const { PathExact, PathPrefix, PathRegex, Methods, Header, QueryParam } = match?.HTTP ?? {}
   const conditions = [
@@ -54,6 +54,6 @@ function conditionText(condition: Condition): string {
     return value ? [`${words} ${value}`] : []
   })
   const { Name, Invert } = condition
-  if (tests.length === 0) return `${Name} is ${Invert ? 'absent' : 'there'}`
+  if (tests.length === 0) return `${Name} is ${Invert ? 'absent' : 'present'}`
   return `${Name} ${Invert ? 'not: ' : ''}${tests.join(', ')}`
 }

@@ -1,15 +1,15 @@
 /**
- * Settings of this browser: whether pages follow changes, and the colours. Never the token, which is kept for its tab alone.
+ * Per-browser UI settings in localStorage: live updates and the colour scheme. The token is never stored here.
  */
 import { effect, signal } from '@preact/signals'
 
 const STORED = 'hanse-settings'
 
-/** What colours pages have; `system` follows the operating system. */
+/** The colour scheme; `system` follows the operating system. */
 export type Colours = 'system' | 'light' | 'dark'
 
 export interface Settings {
-  /** Whether a page changes by itself when what it shows has changed. */
+  /** Whether pages update automatically when their data changes. */
   readonly isLive: boolean
   readonly colours: Colours
 }
@@ -18,13 +18,13 @@ const DEFAULTS: Settings = { isLive: true, colours: 'system' }
 
 export const settings = signal(read())
 
-/** Chooses, for this browser and until it is changed. */
+/** Updates and persists the settings. */
 export function choose(changes: Partial<Settings>): void {
   settings.value = { ...settings.value, ...changes }
   try {
     localStorage.setItem(STORED, JSON.stringify(settings.value))
   } catch {
-    // A browser that keeps nothing has the settings until the page is loaded anew.
+    // Without storage, the settings last until the page is reloaded.
   }
 }
 
@@ -35,7 +35,7 @@ export function applyColours(): void {
   })
 }
 
-/** Whatever was kept, only what can be chosen counts. */
+/** Loads the stored settings, ignoring invalid values. */
 function read(): Settings {
   try {
     const kept: Partial<Record<keyof Settings, unknown>> = JSON.parse(localStorage.getItem(STORED) ?? '{}')

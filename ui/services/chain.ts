@@ -1,30 +1,30 @@
 /**
- * A discovery chain as columns: the router, splitters, resolvers; each step with the branches that lead on from it.
+ * Lays out a discovery chain in columns (router, splitters, resolvers), each step with its outgoing branches.
  *
- * A branch that leaves a column out passes it in a lane of its own, so that no line is hidden behind a step.
+ * A branch that skips a column passes through it in its own lane, so that no line is hidden behind a step.
  */
 import type { ChainNode, ChainTarget, DiscoveryChain } from '../server/answers.ts'
 import { matchText } from '../server/route-match.ts'
 
-/** A step of the chain, with the config entry that makes it. */
+/** A step of the chain, and the config entry that defines it. */
 export interface ChainStep {
   readonly id: string
   readonly type: ChainNode['Type']
   readonly name: string
-  /** Whether there is a config entry, or this is what happens without one. */
+  /** False for a default step that has no config entry. */
   readonly hasEntry: boolean
   readonly branches: readonly Branch[]
 }
 
-/** What becomes of a request: the step that is next, or none where it has arrived. */
+/** An outgoing branch: to the next step, or to a final target. */
 export interface Branch {
   readonly text: string
   readonly to?: string
-  /** Whose instances it ends at. */
+  /** The final target, for a resolver's branch. */
   readonly target?: ChainTarget
 }
 
-/** A line that passes a column on its way to a step. */
+/** A line that passes through a column on its way to a later step. */
 export interface Lane {
   readonly id: string
   readonly branches?: undefined
@@ -32,7 +32,7 @@ export interface Lane {
 
 const ORDER: readonly ChainNode['Type'][] = ['router', 'splitter', 'resolver']
 
-/** Puts the steps of a chain into columns, in the order in which lines cross least. */
+/** Arranges a chain's steps in columns, ordered to minimize crossing lines. */
 export function columnsOf(chain: DiscoveryChain): readonly (readonly (ChainStep | Lane)[])[] {
   const columns: (readonly (ChainStep | Lane)[])[] = []
   let wanted: readonly string[] = [chain.StartNode]
@@ -75,7 +75,7 @@ function resolverOf(chain: DiscoveryChain, id: string, { Name, Resolver }: Chain
   }
 }
 
-/** Which instances: of a subset, of another service where it is one, and in which datacenter. */
+/** Describes a target: its service if different, its subset and its datacenter. */
 function placeText({ Service, ServiceSubset, Datacenter }: ChainTarget, name: string): string {
   const which = [Service === name ? '' : Service, ServiceSubset ?? ''].filter((text) => text !== '')
   return [...which, `in ${Datacenter}`].join(' ')

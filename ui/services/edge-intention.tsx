@@ -1,5 +1,5 @@
 /**
- * The window in which a call that is drawn is allowed or denied.
+ * The dialog for allowing or denying a call from the topology diagram.
  */
 import { useState } from 'preact/hooks'
 import type { Decision, Pair } from '../intentions/decisions.ts'
@@ -25,12 +25,14 @@ export interface EdgeIntentionProps {
   readonly onClose: () => void
 }
 
-/** Names a call; the datacenter of the caller is said where it is not that of the page. */
+/** Describes a call. The caller's datacenter is included only if it differs from the page's. */
 export function callInWords({ source, sourceDatacenter, destination }: Pair, datacenter: string): string {
-  return `${source}${sourceDatacenter === datacenter ? '' : ` of ${sourceDatacenter}`} calls ${destination}`
+  return `${source}${sourceDatacenter === datacenter ? '' : ` in ${sourceDatacenter}`} calls ${destination}`
 }
 
-/** Says how a call is judged and why, and has the user decide it: for the caller's datacenter, unless all are chosen. */
+/**
+ * Explains the current decision for a call and lets the user change it, by default only for the caller's datacenter.
+ */
 export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeIntentionProps) {
   const { source, sourceDatacenter, destination } = pair
   const { verdict, intention, managed } = decision
@@ -40,14 +42,14 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
     isSameName(intention.DestinationName, destination)
   const exact = isExact ? intention : undefined
   const isPlain = managed === undefined && (exact === undefined || verdict !== 'by request')
-  // The fields stay as they were when the window was opened, whatever becomes of the intention meanwhile.
+  // Freeze the intention as it was when the dialog opened, so that the fields do not change under the user.
   const [opened] = useState(exact)
   const [isForAll, setForAll] = useState(false)
   const hasOwn = Boolean(opened?.SourceDatacenter)
-  // An intention for all datacenters decides other calls too, so it is written over only where that was chosen.
+  // An intention for all datacenters affects other calls too, so overwrite it only if the user chose that.
   const begun = hasOwn || isForAll ? opened : undefined
   const save = async (form: FormData) => {
-    // One for the caller's datacenter that was made meanwhile would go on deciding this call.
+    // An intention created meanwhile for the caller's datacenter would still take precedence.
     if (isForAll && exact?.SourceDatacenter) throw new OvertakenError()
     const SourceDatacenter = isForAll ? '' : sourceDatacenter
     const shown = draftOf(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })
@@ -77,7 +79,7 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
       )}
       {!isPlain && exact !== undefined && (
         <p>
-          <a href={intentionAddress(datacenter, exact)}>See the intention</a>
+          <a href={intentionAddress(datacenter, exact)}>View the intention</a>
         </p>
       )}
     </Dialog>
@@ -90,25 +92,25 @@ interface CallersProps {
   readonly onChange: (isForAll: boolean) => void
 }
 
-/** Both are offered because a federation with servers of Consul takes only intentions for all datacenters. */
+/** Both scopes are offered, because a federation with Consul servers only accepts intentions for all datacenters. */
 function Callers({ pair: { source, sourceDatacenter }, isForAll, onChange }: CallersProps) {
   return (
     <fieldset>
-      <legend>Decide for</legend>
+      <legend>Apply to</legend>
       {[false, true].map((isAll) => (
         <label key={String(isAll)} class="choice">
           <input type="radio" name="callers" checked={isAll === isForAll} onChange={() => onChange(isAll)} />{' '}
-          <bdi>{`${source} of ${isAll ? 'all datacenters' : sourceDatacenter}`}</bdi>
+          <bdi>{`${source} in ${isAll ? 'all datacenters' : sourceDatacenter}`}</bdi>
         </label>
       ))}
     </fieldset>
   )
 }
 
-/** Whom the saving concerns. No intention names the datacenter of the service that is called. */
+/** Describes the scope of the change. Intentions never specify the destination's datacenter. */
 function reachOf({ source, sourceDatacenter, destination }: Pair, isForAll: boolean): string {
-  const callers = isForAll ? `every datacenter that has no intention of its own for it` : `${sourceDatacenter} alone`
-  return `This concerns ${source} of ${callers}, wherever ${destination} runs.`
+  const callers = isForAll ? `every datacenter without a more specific intention` : `${sourceDatacenter} only`
+  return `This applies to ${source} in ${callers}, wherever ${destination} runs.`
 }
 
 function Fields({
@@ -121,7 +123,7 @@ function Fields({
   return (
     <>
       <fieldset>
-        <legend>Calls are to be</legend>
+        <legend>Calls are</legend>
         <label class="choice">
           <input type="radio" name="action" value="allow" defaultChecked={!isDenied} /> allowed
         </label>
@@ -130,7 +132,7 @@ function Fields({
         </label>
       </fieldset>
       <label>
-        Why (optional)
+        Description (optional)
         <input name="description" maxLength={512} defaultValue={description} />
       </label>
     </>
@@ -139,9 +141,9 @@ function Fields({
 
 function reasonOf({ verdict, intention }: Decision): string {
   if (verdict === 'unknown' || verdict === 'asking')
-    return 'It is not known whether this is allowed: that takes intentions:read.'
-  if (intention === undefined) return `It is ${verdict} by the default policy: no intention is about it.`
-  if (verdict === 'by request') return 'Each request is judged by the permissions of an intention.'
-  const from = intention.SourceDatacenter ? '' : ', which is about callers of all datacenters'
-  return `It is ${verdict} by the intention ${callersOf(intention)} → ${nameOf(intention.DestinationName)}${from}.`
+    return 'Cannot determine whether this call is allowed: that requires intentions:read.'
+  if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
+  if (verdict === 'by request') return 'Each request is evaluated against the L7 permissions of an intention.'
+  const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'
+  return `This call is ${verdict} by the intention ${callersOf(intention)} → ${nameOf(intention.DestinationName)}${from}.`
 }

@@ -7,7 +7,7 @@ import { Rows } from '../parts/rows.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 
-/** A service as it is linked to a gateway. */
+/** A service linked to a gateway. */
 interface GatewayService {
   readonly Service: { readonly Name: string }
   readonly Port?: number
@@ -23,13 +23,13 @@ export function GatewayServices({ datacenter, gateway }: { readonly datacenter: 
       needs="service:read"
       isEmpty={(services) => services.length === 0}
       empty={
-        <Notice title="Nothing is behind this gateway">
-          <p>Its config entry links services to it.</p>
+        <Notice title="No services are linked to this gateway">
+          <p>Link services in the gateway's config entry.</p>
         </Notice>
       }
     >
       {(services) => (
-        <Rows label="Services behind it" items={services} keyOf={({ Service, Port }) => `${Service.Name} ${Port}`}>
+        <Rows label="Linked services" items={services} keyOf={({ Service, Port }) => `${Service.Name} ${Port}`}>
           {({ Service, Port = 0, Protocol = '', Hosts }) => (
             <a href={pathTo(datacenter, 'services', Service.Name)}>
               <bdi class="name">{Service.Name}</bdi>

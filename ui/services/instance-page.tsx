@@ -1,6 +1,6 @@
 /**
- * One instance of a service, in parts: its checks with what they last said, and what its sidecar proxy and its
- * registration say.
+ * The service instance page, with tabs for its health checks, its sidecar's upstreams and exposed paths, its addresses
+ * and its metadata.
  */
 import type { ComponentChildren } from 'preact'
 import { pathTo } from '../parts/address.ts'
@@ -29,7 +29,7 @@ const ALL = Object.keys(TABS) as readonly InstanceTab[]
 interface InstanceProps extends ServiceProps {
   readonly node: string
   readonly id: string
-  /** As the address names it; the checks where it names none. */
+  /** The tab's URL segment; defaults to the health checks. */
   readonly tab: string
 }
 
@@ -51,9 +51,9 @@ export function InstancePage({ datacenter, service, node, id, tab }: InstancePro
         needs={`service:read on ${service}, and node:read on ${node}`}
         isEmpty={(found) => found.length === 0}
         empty={
-          <Notice title="This instance is gone">
+          <Notice title="This instance no longer exists">
             <p>
-              <a href={pathTo(datacenter, 'services', service)}>See the instances that there are</a>
+              <a href={pathTo(datacenter, 'services', service)}>View the service's current instances</a>
             </p>
           </Notice>
         }
@@ -64,7 +64,7 @@ export function InstancePage({ datacenter, service, node, id, tab }: InstancePro
   )
 }
 
-/** Writes a text into a filter. Between backquotes it stands as it is. */
+/** Quotes a string for a filter expression. Backquotes need no escaping. */
 function quoted(text: string): string {
   return text.includes('`') ? JSON.stringify(text) : `\`${text}\``
 }
@@ -96,7 +96,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
       </p>
       <RefusedConfiguration datacenter={datacenter} instance={instance} />
       <Tabs
-        label="Parts of this instance"
+        label="Instance details"
         tabs={ALL.map((name) => ({ href: hrefOf(name), title: TABS[name], count: counts[name] }))}
         at={hrefOf(shown)}
       />
@@ -123,7 +123,7 @@ interface OfSidecarProps {
   readonly children: (proxy: ProxyConfig) => ComponentChildren
 }
 
-/** Shows what the sidecar proxy of an instance is registered with; one that is a proxy itself shows its own. */
+/** Loads the proxy registration of an instance's sidecar, or the instance's own if it is a proxy. */
 function OfSidecar({ datacenter, instance: { Node, Service }, children }: OfSidecarProps) {
   const isProxy = Service.Kind === 'connect-proxy'
   const filter = `Node.Node == ${quoted(Node.Node)} and Service.Proxy.DestinationServiceID == ${quoted(Service.ID)}`
@@ -137,8 +137,8 @@ function OfSidecar({ datacenter, instance: { Node, Service }, children }: OfSide
       needs="service:read and node:read"
       isEmpty={(proxies) => proxies.length === 0}
       empty={
-        <Notice title="No sidecar proxy stands beside this instance">
-          <p>It is no part of the mesh: it is called at its address, without certificates and intentions.</p>
+        <Notice title="This instance has no sidecar proxy">
+          <p>It is not part of the mesh: callers connect to it directly, without mTLS or intentions.</p>
         </Notice>
       }
     >
@@ -149,10 +149,10 @@ function OfSidecar({ datacenter, instance: { Node, Service }, children }: OfSide
 
 function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonly proxy: ProxyConfig }) {
   const upstreams = proxy.Upstreams ?? []
-  if (upstreams.length === 0) return <Notice title="It is registered to call nobody" />
+  if (upstreams.length === 0) return <Notice title="No upstreams are registered" />
   return (
     <>
-      <p class="soft">The instance calls them at these addresses of its own machine.</p>
+      <p class="soft">The instance reaches its upstreams at these local addresses.</p>
       <Rows
         label="Upstreams"
         items={upstreams}
@@ -188,8 +188,8 @@ function ExposedPaths({ proxy: { Expose } }: { readonly proxy: ProxyConfig }) {
   const paths = Expose?.Paths ?? []
   if (paths.length === 0) {
     return (
-      <Notice title={Expose?.Checks ? 'The paths of its checks are open to everyone' : 'No path is open to everyone'}>
-        <p>Exposed paths are answered without a certificate, for health checks and metrics.</p>
+      <Notice title={Expose?.Checks ? 'The paths of its health checks are exposed' : 'No exposed paths'}>
+        <p>Exposed paths are served without mTLS, for health checks and metrics.</p>
       </Notice>
     )
   }
@@ -200,7 +200,7 @@ function ExposedPaths({ proxy: { Expose } }: { readonly proxy: ProxyConfig }) {
           <bdi class="name">{Path}</bdi>
           <span class="notes soft">{Protocol || 'http'}</span>
           <span class="count">
-            port {ListenerPort} leads to {LocalPathPort}
+            port {ListenerPort} forwards to {LocalPathPort}
           </span>
         </div>
       )}
@@ -226,6 +226,6 @@ interface MetadataProps {
 function Metadata({ meta, tags }: MetadataProps) {
   const rows = Object.entries(meta ?? {})
   const tagRows = (tags ?? []).length === 0 ? [] : [['Tags', (tags ?? []).join(', ')] as const]
-  if (rows.length + tagRows.length === 0) return <Notice title="Nothing more is known of this instance" />
+  if (rows.length + tagRows.length === 0) return <Notice title="This instance has no tags or metadata" />
   return <Facts rows={[...tagRows, ...rows]} />
 }

@@ -1,5 +1,5 @@
 /**
- * The instances of a service, the worst first.
+ * The list of a service's instances, sorted by health, worst first.
  */
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
@@ -15,7 +15,7 @@ import { apiPath } from '../server/request.ts'
 import { reachText, useReach } from './reach.ts'
 
 const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_WORDS } }
-/** A list of up to so many needs no search. */
+/** Lists up to this length have no search field. */
 const FEW = 5
 
 interface InstancesProps {
@@ -31,7 +31,7 @@ export function Instances({ datacenter, service }: InstancesProps) {
       needs={`service:read on ${service}, and node:read`}
       isEmpty={(instances) => instances.length === 0}
       empty={
-        <Notice title={`No instance runs in ${datacenter}`}>
+        <Notice title={`No instances in ${datacenter}`}>
           <Elsewhere datacenter={datacenter} service={service} />
         </Notice>
       }
@@ -41,7 +41,7 @@ export function Instances({ datacenter, service }: InstancesProps) {
   )
 }
 
-/** Says in which other datacenters the service runs, and leads there. */
+/** Links to the other datacenters where the service runs. */
 export function Elsewhere({ datacenter, service }: InstancesProps) {
   const others = useDatacenters().filter((name) => name !== datacenter)
   const reachOf = useReach(others.map((name) => ({ Service: service, Datacenter: name })))
@@ -50,10 +50,10 @@ export function Elsewhere({ datacenter, service }: InstancesProps) {
   const unknown = all.filter(({ reach }) => reach === undefined)
   const shown = running.length > 0 ? running : unknown
   if (others.length === 0) return null
-  if (shown.length === 0) return <p>It runs in no other datacenter either.</p>
+  if (shown.length === 0) return <p>It does not run in any other datacenter either.</p>
   return (
     <p>
-      {running.length > 0 ? 'It runs in ' : 'See whether one runs in '}
+      {running.length > 0 ? 'It runs in ' : 'Check for instances in '}
       {shown.map(({ name, reach }, index) => (
         <Fragment key={name}>
           {index > 0 && ', '}
@@ -109,7 +109,7 @@ function List({ datacenter, service, instances }: InstancesProps & { readonly in
   )
 }
 
-/** An address with its port, if it has one, as it is written in URLs. */
+/** Formats a host and optional port as in a URL. */
 export function hostPort(host: string, port: number): string {
   const written = host.includes(':') ? `[${host}]` : host
   return port > 0 ? `${written}:${port}` : written

@@ -1,17 +1,17 @@
 /**
- * Whether anybody is at the end of a way that requests take: the instances of each target of a discovery chain.
+ * Instance health for each target of a discovery chain.
  */
 import type { ChainTarget, InstanceSummary } from '../server/answers.ts'
 import { useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
-/** How many instances a target has, and how many of them get requests. */
+/** A target's total number of instances, and how many of them receive traffic. */
 export interface Reach {
   readonly healthy: number
   readonly all: number
 }
 
-/** Follows the instances of targets; what cannot be asked, or seen as a whole, stays undefined. */
+/** Watches the targets' instances. The result is undefined for a target whose query failed or was filtered by ACLs. */
 export function useReach(targets: readonly ChainTarget[]): (target: ChainTarget) => Reach | undefined {
   const paths = [...new Set(targets.map(pathOf))]
   const lives = useLives<readonly InstanceSummary[]>(paths, { polls: true })
@@ -29,8 +29,8 @@ function pathOf({ Service, Datacenter, Subset }: ChainTarget): string {
   return withQuery(path, { filter: Subset?.Filter || undefined })
 }
 
-/** The instances in words: "2 healthy", "1 of 3 healthy". */
+/** Formats the counts: "2 healthy", "1 of 3 healthy". */
 export function reachText({ healthy, all }: Reach): string {
-  if (all === 0) return 'no instance'
+  if (all === 0) return 'no instances'
   return healthy === all ? `${all} healthy` : `${healthy} of ${all} healthy`
 }

@@ -1,5 +1,5 @@
 /**
- * What the Envoy of an instance does not take of its configuration: why a change has no effect there.
+ * Shows the xDS updates that an instance's Envoy has rejected (NACKs), which explain why a change has no effect.
  */
 import type { FollowingProxies, Instance } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
@@ -10,7 +10,7 @@ interface RefusedProps {
   readonly instance: Instance
 }
 
-/** Says what is refused, in Envoy's words; nothing where all is taken, or no Envoy stands beside the instance. */
+/** Shows each rejection with Envoy's error. Renders nothing if there is none or the instance has no Envoy. */
 export function RefusedConfiguration({ datacenter, instance: { Node, Service } }: RefusedProps) {
   const service = Service.Proxy?.DestinationServiceName || Service.Service
   const { value } = useLive<FollowingProxies>(withQuery(apiPath(datacenter, '/v1/internal/proxies'), { service }))
@@ -23,9 +23,9 @@ export function RefusedConfiguration({ datacenter, instance: { Node, Service } }
         <div key={ID} class="banner critical">
           <p role="alert">
             <strong>
-              Envoy <bdi>{ID}</bdi> refuses a part of its configuration.
+              Envoy <bdi>{ID}</bdi> rejected part of its configuration (NACK).
             </strong>{' '}
-            It goes on without what is wrong.
+            It continues to run without that part.
           </p>
           {Refusals.map(({ Kind, Names, Reason }) => (
             <p key={`${Kind} ${Names.join(' ')} ${Reason}`}>

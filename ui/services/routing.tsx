@@ -1,6 +1,6 @@
 /**
- * Where a request to a service goes: its discovery chain, drawn from the left to the right, each step with the config
- * entry that makes it.
+ * The routing tab: a service's discovery chain as a left-to-right diagram, with links to the config entries that define
+ * each step.
  */
 import { Fragment } from 'preact'
 import { pathTo } from '../parts/address.ts'
@@ -19,7 +19,7 @@ interface RoutingProps {
   readonly service: string
 }
 
-/** Draws the way of requests, where any config entry has a say in it. */
+/** Draws the discovery chain if any config entry affects it. */
 export function Routing({ datacenter, service }: RoutingProps) {
   const live = useLive<{ readonly Chain: DiscoveryChain }>(apiPath(datacenter, '/v1/discovery-chain', service))
   return (
@@ -34,7 +34,7 @@ export function Routing({ datacenter, service }: RoutingProps) {
   )
 }
 
-/** Where requests go that no config entry has a say in. */
+/** Describes the default routing of a service without config entries. */
 function Unrouted({ datacenter, service }: RoutingProps) {
   const target = { Service: service, Datacenter: datacenter }
   const reach = useReach([target])(target)
@@ -48,8 +48,8 @@ function Unrouted({ datacenter, service }: RoutingProps) {
     >
       {isLost && <Elsewhere datacenter={datacenter} service={service} />}
       <p>
-        A <a href={pathTo(datacenter, 'config')}>config entry</a> can route them by path, split them over versions, or
-        send them to another datacenter when none is healthy here.
+        A <a href={pathTo(datacenter, 'config')}>config entry</a> can route them by path, split them between versions,
+        or fail over to another datacenter when no local instance is healthy.
       </p>
     </Notice>
   )
@@ -59,14 +59,14 @@ function Routed({ datacenter, chain }: Omit<ChainProps, 'reachOf'>) {
   return <ChainDrawing datacenter={datacenter} chain={chain} reachOf={useReach(Object.values(chain.Targets))} />
 }
 
-/** Sizes that the style sheet gives them, in pixels. */
+/** Sizes in pixels; they must match the style sheet. */
 const [HEAD_PX, BRANCH_PX, LANE_PX, BETWEEN_PX] = [44, 34, 8, 16]
 const GAP_PX = 72
 
 interface ChainProps {
   readonly datacenter: string
   readonly chain: DiscoveryChain
-  /** The instances of a target, where they are known. */
+  /** Returns a target's instance health, if known. */
   readonly reachOf: (target: ChainTarget) => Reach | undefined
 }
 
@@ -105,7 +105,7 @@ export function ChainDrawing({ datacenter, chain, reachOf }: ChainProps) {
   )
 }
 
-/** What a step is called where a branch leads to it: a resolver with its first instances. */
+/** The label of a step as a branch's destination. A resolver's includes its first target. */
 function nameOf({ type, name, branches }: ChainStep): string {
   return type === 'resolver' ? `${name} ${branches[0]?.text ?? ''}` : name
 }
@@ -138,7 +138,7 @@ const TITLES = { router: 'Router', splitter: 'Splitter', resolver: 'Resolver' } 
 
 interface StepCardProps extends Pick<ChainProps, 'datacenter' | 'reachOf'> {
   readonly step: ChainStep
-  /** What the steps are called that branches lead to. */
+  /** Step labels by ID. */
   readonly names: ReadonlyMap<string, string>
 }
 
@@ -170,11 +170,14 @@ function StepCard({ datacenter, step: { type, name, hasEntry, branches }, names,
   )
 }
 
-/** Says who is at the end of a branch. @param props.reaches - of the targets that are tried before it, and its own */
+/**
+ * Shows the instance health of a branch's target.
+ * @param props.reaches - health of the higher-priority targets, followed by this one's
+ */
 function End({ reaches }: { readonly reaches: readonly (Reach | undefined)[] }) {
   const reach = reaches.at(-1)
   if (reach === undefined) return null
-  // Requests end at the first that has a healthy instance. The others wait for it to fail: what they lack is no loss yet.
+  // Traffic goes to the first target with a healthy instance. Later ones are standbys, so their health is not flagged.
   const isTried = reaches.slice(0, -1).every((before) => before?.healthy === 0)
   const words = reachText(reach)
   return isTried ? (

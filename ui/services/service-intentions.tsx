@@ -1,5 +1,5 @@
 /**
- * The intentions that a service is judged by: who may call it, and whom it may call.
+ * The intentions tab of a service: which services may call it, and which it may call.
  */
 
 import { holdsFrom } from '../intentions/intention.ts'
@@ -16,7 +16,7 @@ interface ServiceIntentionsProps {
   readonly service: string
 }
 
-/** Lists the intentions of a service, the most exact first, and lets the user make one. */
+/** Lists a service's intentions by precedence, with a button to create one. */
 export function ServiceIntentions({ datacenter, service }: ServiceIntentionsProps) {
   const create = withQuery(pathTo(datacenter, 'intentions', 'create'), { destination: service })
   return (
@@ -25,15 +25,15 @@ export function ServiceIntentions({ datacenter, service }: ServiceIntentionsProp
         datacenter={datacenter}
         service={service}
         by="destination"
-        title="Who may call it"
-        none="No intention is about its callers: the default policy decides."
+        title="Inbound calls"
+        none="No intention matches this service as a destination, so the default policy applies."
       />
       <Matching
         datacenter={datacenter}
         service={service}
         by="source"
-        title="Whom it may call"
-        none="No intention is about its calls: the default policy decides."
+        title="Outbound calls"
+        none="No intention matches this service as a source, so the default policy applies."
       />
       <p>
         <button type="button" class="main" onClick={() => goTo(create)}>
@@ -54,7 +54,7 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   const live = useLive<Readonly<Record<string, readonly Intention[]>>>(
     withQuery(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
   )
-  // An intention about callers of another datacenter says nothing of the calls that begin in this one.
+  // An intention for callers in another datacenter does not apply to calls from this one.
   const fitting = (found: Readonly<Record<string, readonly Intention[]>>) =>
     (found[service] ?? []).filter((each) => by === 'destination' || holdsFrom(each, datacenter))
   return (

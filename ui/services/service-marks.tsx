@@ -1,9 +1,9 @@
 /**
- * What a service is besides its health: who registered it, its kind, and whether it is in the mesh.
+ * Badges for a service: its external source, its kind, and whether it is in the mesh.
  */
 import type { ServiceSummary } from '../server/answers.ts'
 
-/** Kinds of gateways, which stand among services. */
+/** Labels for the gateway kinds, which are listed among the services. */
 export const KINDS: Readonly<Record<string, string>> = {
   'mesh-gateway': 'Mesh gateway',
   'ingress-gateway': 'Ingress gateway',
@@ -19,18 +19,21 @@ const SOURCES: Readonly<Record<string, string>> = {
   vault: 'Vault',
 }
 
-/** What a source is called that registers services, from its name in their metadata. */
+/** The display name of an `external-source` meta value. */
 export function sourceName(source: string): string {
   return SOURCES[source] ?? source
 }
 
-/** A wheel of seven spokes. */
+/** The Kubernetes wheel, with seven spokes. */
 const WHEEL = Array.from({ length: 7 }, (_, index) => {
   const [x, y] = [Math.sin((index * 2 * Math.PI) / 7), -Math.cos((index * 2 * Math.PI) / 7)]
   return `M${8 + 1.8 * x} ${8 + 1.8 * y}L${8 + 7.4 * x} ${8 + 7.4 * y}`
 }).join('')
 
-/** Who registered something: an icon for Kubernetes, for others their name. @param props.hasWords - beside the icon */
+/**
+ * Shows an external source: an icon for Kubernetes, the name for others.
+ * @param props.hasWords - show a label next to the icon
+ */
 export function Source({ source, hasWords = false }: { readonly source: string; readonly hasWords?: boolean }) {
   if (source !== 'kubernetes') return <bdi class="badge">{sourceName(source)}</bdi>
   return (
@@ -44,10 +47,10 @@ export function Source({ source, hasWords = false }: { readonly source: string; 
   )
 }
 
-/** Says that a service is called through sidecars. */
+/** Marks a service that is called through sidecars. */
 export function InMesh({ hasWords = false }: { readonly hasWords?: boolean }) {
   return (
-    <span class="icon" title="In the mesh: a sidecar proxy stands beside it">
+    <span class="icon" title="In the mesh: has a sidecar proxy">
       <svg viewBox="0 0 16 16" aria-hidden="true">
         <path d="M8 3.5 3.5 11.5h9z" />
         <path class="dots" d="M8 3.5v0M3.5 11.5v0M12.5 11.5v0" />

@@ -1,5 +1,5 @@
 /**
- * One service, in parts: its instances, who calls it and whom it calls, where requests go, intentions and tags.
+ * The service page, with tabs for instances, topology, routing, intentions and tags.
  */
 import { pathTo } from '../parts/address.ts'
 import { HEALTH_WORDS, healthOf, Mark } from '../parts/health.tsx'
@@ -24,24 +24,27 @@ const TABS = {
   instances: 'Instances',
   topology: 'Topology',
   routing: 'Routing',
-  services: 'Services behind it',
+  services: 'Linked services',
   intentions: 'Intentions',
   tags: 'Tags',
 } as const
 type ServiceTab = keyof typeof TABS
 const OF_SERVICES: readonly ServiceTab[] = ['instances', 'topology', 'routing', 'intentions', 'tags']
 const OF_GATEWAYS: readonly ServiceTab[] = ['instances', 'services', 'tags']
-/** Every service of the mesh is behind a mesh gateway. */
+/** A mesh gateway serves every mesh service, so it has no linked services tab. */
 const OF_MESH_GATEWAYS: readonly ServiceTab[] = ['instances', 'tags']
 
-/** A service. @param props.tab - as the address names it, by Consul's names too; the instances where it names none */
+/**
+ * Shows a service.
+ * @param props.tab - the tab's URL segment, including Consul's names; defaults to the instances
+ */
 export function ServicePage({ datacenter, service, tab }: ServiceProps & { readonly tab: string }) {
-  // Any change of the catalog would answer this question, so it does not wait for one.
+  // Poll instead of blocking, because every catalog change would wake a blocking query.
   const path = withQuery(apiPath(datacenter, '/v1/internal/summary/services'), { about: service })
   const [live = {}] = useLives<readonly ServiceSummary[]>([path], { polls: true })
   const summary = live.value?.find(({ Name }) => Name === service)
   const tabs = tabsOf(summary?.Kind ?? '')
-  // Consul's page "upstreams" shows the services behind a gateway, and those that a service calls, which are in its topology.
+  // Consul's "upstreams" tab maps to a gateway's linked services, or to a regular service's topology.
   const wanted = tab === 'upstreams' ? (tabs === OF_GATEWAYS ? 'services' : 'topology') : tab
   const shown = tabs.find((name) => name === wanted) ?? 'instances'
   const hrefOf = (name: ServiceTab) => pathTo(datacenter, 'services', service, name)
@@ -49,7 +52,7 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
     <Page title={service} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'services')}>Services</a>}>
       {summary !== undefined && <Summary summary={summary} />}
       <Tabs
-        label="Parts of this service"
+        label="Service details"
         tabs={tabs.map((name) => ({ href: hrefOf(name), title: TABS[name], count: countOf(name, summary) }))}
         at={hrefOf(shown)}
       />
@@ -104,7 +107,7 @@ function Tags({ service, live }: TagsProps) {
       isEmpty={(all) => tagsOf(all).length === 0}
       empty={
         <Notice title="No tags">
-          <p>Tags come with the registration of an instance, and narrow what DNS and the catalog answer.</p>
+          <p>Tags are set when an instance is registered, and can filter DNS and catalog queries.</p>
         </Notice>
       }
     >

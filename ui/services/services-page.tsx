@@ -1,5 +1,5 @@
 /**
- * All services of a datacenter, or of all.
+ * The list page for the services of one or all datacenters.
  */
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
@@ -17,10 +17,10 @@ const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any',
 const KIND: Choice = { name: 'kind', label: 'Kind', options: { any: 'any', service: 'Service', ...KINDS } }
 const SORT: Choice = {
   name: 'sort',
-  label: 'Order',
+  label: 'Sort',
   options: { health: 'worst first', name: 'by name', instances: 'most instances' },
 }
-/** The source of those that have none. */
+/** The filter value for services without an external source. */
 const NO_SOURCE = 'none'
 
 interface Listed extends ServiceSummary {
@@ -35,7 +35,7 @@ const ORDERS: Readonly<Record<string, Order>> = {
   instances: (left, right) => right.InstanceCount - left.InstanceCount || byName(left, right),
 }
 
-/** Sidecars have no rows of their own: the services that they are for show a mark. */
+/** Lists the services. Sidecars have no rows; their services get a badge instead. */
 export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   const all = useDatacenters()
   const isAll = chosen(WHERE) === 'all'
@@ -51,7 +51,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
       <Search label="Search by name or tag" choices={choices} />
       {silent.length > 0 && (
         <p class="banner warning" role="alert">
-          Without what is new in {silent.join(', ')}: {lives.find(({ error }) => error)?.error?.message}
+          Data may be stale or missing for {silent.join(', ')}: {lives.find(({ error }) => error)?.error?.message}
         </p>
       )}
       <Answer
@@ -72,7 +72,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   )
 }
 
-/** The services of several datacenters as one answer, as far as they are known. */
+/** Merges the service lists of several datacenters, using those that have loaded. */
 function joined(names: readonly string[], lives: readonly Live<readonly ServiceSummary[]>[]): Live<readonly Listed[]> {
   const values = lives.map(({ value }) => value)
   return useMemo(() => {
@@ -88,12 +88,12 @@ function joined(names: readonly string[], lives: readonly Live<readonly ServiceS
   }, [names.join('\n'), ...lives])
 }
 
-/** The choice between the sources that there are; none where nothing says who registered it. */
+/** The filter for external sources; undefined if no service has one. */
 function sourceChoice(services: readonly Listed[]): Choice | undefined {
   const sources = [...new Set(services.flatMap(({ ExternalSources }) => ExternalSources))].sort()
   if (sources.length === 0) return undefined
   const named = Object.fromEntries(sources.map((source) => [source, sourceName(source)]))
-  return { name: 'source', label: 'Source', options: { any: 'any', ...named, [NO_SOURCE]: 'not said' } }
+  return { name: 'source', label: 'Source', options: { any: 'any', ...named, [NO_SOURCE]: 'none' } }
 }
 
 interface ListProps {

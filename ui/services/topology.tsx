@@ -1,5 +1,6 @@
 /**
- * Who calls a service and whom it calls, in all datacenters, drawn with what intentions say of each call.
+ * The topology tab: a service's callers and upstreams across all datacenters, with the intention decision for each
+ * call.
  */
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
@@ -12,13 +13,13 @@ import type { ServiceSummary } from '../server/answers.ts'
 import { type Live, useLives } from '../server/live.ts'
 import { callInWords, EdgeIntention } from './edge-intention.tsx'
 
-/** A service as calls name it. */
+/** A service in a specific datacenter. */
 interface ServiceRef {
   readonly name: string
   readonly datacenter: string
 }
 
-/** One of the services around the one that the page is about. */
+/** A caller or upstream of the page's service. */
 interface Neighbour extends ServiceRef {
   readonly health: Health
   readonly pair: Pair
@@ -27,11 +28,11 @@ interface Neighbour extends ServiceRef {
 interface TopologyProps {
   readonly datacenter: string
   readonly service: string
-  /** The service, and those of its datacenter that call it. */
+  /** The service and its callers in the same datacenter. */
   readonly live: Live<readonly ServiceSummary[]>
 }
 
-/** Draws the calls that sidecars are registered for. */
+/** Draws the calls defined by the sidecars' registered upstreams. */
 export function Topology({ datacenter, service, live }: TopologyProps) {
   return (
     <Answer
@@ -48,7 +49,7 @@ export function Topology({ datacenter, service, live }: TopologyProps) {
 function NoCalls() {
   return (
     <Notice title="No calls through the mesh">
-      <p>They are drawn here once a sidecar proxy is registered with this service among its upstreams.</p>
+      <p>Calls appear here once a sidecar proxy registers this service as an upstream.</p>
     </Notice>
   )
 }
@@ -92,7 +93,7 @@ function Calls({ datacenter, service, near }: CallsProps) {
     <>
       {silent.length > 0 && (
         <p class="banner warning" role="alert">
-          {silent.join(', ')} cannot be asked: who calls from there is not known.
+          {silent.join(', ')} did not respond: callers there are not shown.
         </p>
       )}
       {callers.length + upstreams.length === 0 ? (
@@ -111,16 +112,16 @@ function Calls({ datacenter, service, near }: CallsProps) {
   )
 }
 
-/** No datacenter is the one where the call begins. */
+/** An empty datacenter means the caller's own. */
 function calleesOf(calls: ServiceSummary['Calls'], from: string): readonly ServiceRef[] {
   return calls.map(({ Name, Datacenter }) => ({ name: Name, datacenter: Datacenter || from }))
 }
 
-/** The height of a neighbour and the way from one to the next, as the style sheet has them, in pixels. */
+/** A card's height and the pitch between cards, in pixels; they must match the style sheet. */
 const [CARD_PX, PITCH_PX] = [60, 72]
-/** The width between columns; the part beside a neighbour is level and has what is said of the call. */
+/** The gap between columns, and its horizontal part next to a card, which holds the decision badge. */
 const [GAP_PX, LEVEL_PX] = [148, 106]
-/** So many are shown of each side before the user asks for all. */
+/** Number of services shown per side until the user expands the list. */
 const MANY = 12
 
 interface DrawingProps {
@@ -132,7 +133,7 @@ interface DrawingProps {
   readonly decide: (pair: Pair) => Decision
 }
 
-/** Callers at the left, the service in the middle, its upstreams at the right. */
+/** Draws callers on the left, the service in the middle and its upstreams on the right. */
 export function Drawing({ datacenter, service, health, callers, upstreams, decide }: DrawingProps) {
   const [isAll, setAll] = useState(false)
   const [edited, setEdited] = useState<Pair>()

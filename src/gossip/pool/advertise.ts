@@ -1,5 +1,5 @@
 /**
- * The address that others are told to reach us at.
+ * Determines the address that this node advertises to other members.
  */
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
@@ -8,7 +8,7 @@ import { gossipError } from '../errors.ts'
 const WILDCARDS = new Set(['0.0.0.0', '::', ''])
 
 /**
- * The configured address, else the bound one, else this machine's first address that is not loopback.
+ * Returns the configured address, else the bind address, else the host's first non-loopback address.
  *
  * @throws HanseError GOSSIP_ADVERTISE
  */

@@ -1,12 +1,13 @@
 /**
- * What goes into a pool's core and what comes out: plain values, so that sockets, disks and simulations can all drive it.
+ * The inputs and output effects of a pool's I/O-free core. They are plain values, so that both real sockets and
+ * simulations can drive it.
  */
 import type { LogFields, LogLevel } from '#base'
 import type { Member, MemberEvent, MismatchEvent, QueryEvent, UserEvent } from '../api.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
 import type { StreamMessage, StreamProblem } from '../wire/stream.ts'
 
-/** Where something goes. The name is what routes it when gateways carry it; it may be unknown (""). */
+/** A message's destination. Mesh gateways route by the name, which may be unknown (""). */
 export interface Destination {
   readonly name: string
   /** IP address; "" when only the name is known. */
@@ -14,18 +15,18 @@ export interface Destination {
   readonly port: number
 }
 
-/** What a core can be told: that time has passed, or what arrived on its sockets. */
+/** An input to the core: a clock tick or network activity. */
 export type Input =
   | { readonly kind: 'tick' }
   | { readonly kind: 'datagram'; readonly bytes: Buffer; readonly address: string; readonly port: number }
-  /** A stream that the other side opened has delivered its message; answered with `answer`. */
+  /** An inbound stream has delivered its message. The core replies with an `answer` effect. */
   | {
       readonly kind: 'request'
       readonly stream: number
       readonly message: StreamMessage
       readonly address: string
     }
-  /** Such a stream could not be read. */
+  /** An inbound stream could not be read. */
   | {
       readonly kind: 'badRequest'
       readonly stream: number
@@ -33,7 +34,7 @@ export type Input =
       readonly problem?: StreamProblem
       readonly address: string
     }
-  /** The answer to an `exchange` of ours. */
+  /** The response to an outbound `exchange`. */
   | { readonly kind: 'answered'; readonly exchange: number; readonly message: StreamMessage }
   | {
       readonly kind: 'failed'
@@ -42,15 +43,15 @@ export type Input =
       readonly problem?: StreamProblem
     }
 
-/** An event as the core emits it; a query has a number, by which it is answered. */
+/** An event emitted by the core. A query has an ID for responding to it. */
 export type CoreEvent =
   | MemberEvent
   | UserEvent
-  /** Answered through PoolCore.respond(). */
+  /** Respond with PoolCore.respond(). */
   | (QueryEvent & { readonly id: number })
   | MismatchEvent
 
-/** What the driver of a core has to do for it after a step. */
+/** An action that the driver must perform after a step of the core. */
 export type Effect =
   | { readonly kind: 'send'; readonly to: Destination; readonly bytes: Buffer }
   /** Open a stream, write `bytes`, read one message; report `answered` or `failed`. */
@@ -61,12 +62,12 @@ export type Effect =
       readonly bytes: Buffer
       readonly timeoutMs: number
     }
-  /** Answer a stream (nothing when undefined) and close it. */
+  /** Write the response to an inbound stream (nothing if undefined) and close it. */
   | { readonly kind: 'answer'; readonly stream: number; readonly bytes: Buffer | undefined }
   | { readonly kind: 'members'; readonly changed: readonly Member[]; readonly removed: readonly string[] }
   | { readonly kind: 'coordinate'; readonly node: string; readonly coordinate: Coordinate }
   | { readonly kind: 'event'; readonly event: CoreEvent }
-  /** A line for the file of known members. */
+  /** Append a line to the known members file. */
   | { readonly kind: 'record'; readonly line: string }
   | { readonly kind: 'saveKeyring'; readonly keysBase64: readonly string[] }
   | { readonly kind: 'count'; readonly metric: string; readonly by: number }

@@ -1,5 +1,5 @@
 /**
- * Streams that we opened and whose answer is awaited, by number.
+ * Tracks outbound stream exchanges that are waiting for a response.
  */
 
 import { gossipError } from '../errors.ts'
@@ -7,17 +7,17 @@ import type { StreamMessage, StreamProblem } from '../wire/stream.ts'
 import type { Destination } from './effects.ts'
 import type { CoreRuntime } from './runtime.ts'
 
-/** The answer of the other side, or what went wrong; `problem` is set when the two encrypt differently. */
+/** The peer's response or an error. `problem` is set for an encryption mismatch. */
 export interface ExchangeResult {
   readonly message?: StreamMessage
   readonly error?: string
   readonly problem?: StreamProblem
 }
 
-/** Most streams that may be open at once; further ones fail at once. */
+/** Maximum number of concurrent streams; further ones fail immediately. */
 export const MAX_EXCHANGES = 256
 
-/** Starts stream exchanges as effects, and calls back when the driver reports how they ended. */
+/** Starts stream exchanges as effects, and calls back when the driver reports their result. */
 export class Exchanges {
   readonly #runtime: CoreRuntime
   readonly #pending = new Map<number, { to: Destination; done: (result: ExchangeResult) => void }>()
@@ -27,10 +27,10 @@ export class Exchanges {
     this.#runtime = runtime
   }
 
-  /** Sends `bytes` on a new stream; `done` gets the one answer or the error, exactly once. */
+  /** Sends `bytes` on a new stream. `done` is called exactly once, with the response or an error. */
   open(to: Destination, bytes: Buffer, timeoutMs: number, done: (result: ExchangeResult) => void): void {
     if (this.#pending.size >= MAX_EXCHANGES) {
-      done({ error: gossipError('GOSSIP_STREAM', { reason: `${MAX_EXCHANGES} streams are open already` }).message })
+      done({ error: gossipError('GOSSIP_STREAM', { reason: `${MAX_EXCHANGES} streams are already open` }).message })
       return
     }
     const exchange = this.#next++
@@ -40,7 +40,7 @@ export class Exchanges {
     this.#runtime.emit({ kind: 'exchange', exchange, to: destination, bytes, timeoutMs })
   }
 
-  /** Where a pending exchange went. */
+  /** The destination of a pending exchange. */
   destination(exchange: number): Destination | undefined {
     return this.#pending.get(exchange)?.to
   }

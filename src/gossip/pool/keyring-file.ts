@@ -1,7 +1,8 @@
 /**
- * Keeps a pool's keyring on disk, readable by its owner only.
+ * Persists a pool's keyring in a file that only its owner can read.
  *
- * Once the file exists it is what counts: keys change by gossip, the configured key only begins the ring.
+ * Once the file exists it takes precedence, because keys are rotated through gossip; the configured key only seeds the
+ * keyring.
  *
  * Source: docs/protocol/gossip.md §12.
  */
@@ -11,15 +12,15 @@ import { codeOf } from '#base'
 import type { PoolName } from '../api.ts'
 import { formatKeyringFile, Keyring, parseGossipKey, parseKeyringFile } from '../wire/keyring.ts'
 
-/** Where a pool keeps its keys in a data directory. */
+/** The path of a pool's keyring file in a data directory. */
 export function keyringPathIn(dataDir: string, pool: PoolName): string {
   return join(dataDir, 'serf', `${pool === 'lan' ? 'local' : 'remote'}.keyring`)
 }
 
 /**
- * Whether a server with this data directory would go on with other keys than the given one.
+ * Whether this data directory has a keyring that lacks the given key.
  *
- * @throws HanseError GOSSIP_KEYRING_FILE, GOSSIP_KEY, and errors of reading the file
+ * @throws HanseError GOSSIP_KEYRING_FILE, GOSSIP_KEY, and file system errors
  */
 export async function hasOtherGossipKeys(dataDir: string, keyBase64: string): Promise<boolean> {
   const key = parseGossipKey(keyBase64)
@@ -32,10 +33,10 @@ export async function hasOtherGossipKeys(dataDir: string, keyBase64: string): Pr
 }
 
 /**
- * The keyring of the file, else one of the configured keys, which is then written.
+ * Loads the keyring from the file, or else creates it from the configured keys and saves it.
  *
- * @param path - undefined: nothing is kept
- * @returns undefined when there is neither: the pool is not encrypted
+ * @param path - undefined disables persistence
+ * @returns undefined if there are no keys, so the pool is not encrypted
  * @throws HanseError GOSSIP_KEYRING_FILE, GOSSIP_KEY
  */
 export async function loadKeyring(
@@ -63,7 +64,7 @@ async function readIfThere(path: string): Promise<string | undefined> {
   }
 }
 
-/** Replaces the file as a whole, also where the power fails: with an empty one nothing starts. */
+/** Replaces the file atomically and durably, because an empty file after a power failure would prevent startup. */
 export async function saveKeyring(path: string, keysBase64: readonly string[]): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
   await writeFile(`${path}.new`, formatKeyringFile(keysBase64), { mode: 0o600, flush: true })

@@ -1,7 +1,8 @@
 /**
- * Keeps the members that a pool knows on disk: lines are appended every half second, and the file is rewritten when it has grown.
+ * Persists a pool's known members (the Serf snapshot): lines are appended every half second, and the file is compacted
+ * when it has grown.
  *
- * A disk that fails costs this file, never the pool: errors are handed to `onError` and writing goes on.
+ * A disk failure only affects this file, never the pool: errors go to `onError` and writing continues.
  *
  * Source: docs/protocol/gossip.md §14.
  */
@@ -13,10 +14,10 @@ import { KnownMembers } from './known-members.ts'
 const FLUSH_AFTER_MS = 500
 const MIN_COMPACT_BYTES = 128 * 1024
 const BYTES_PER_NODE = 128
-/** Most of an existing file that is read; our own files stay far below. */
+/** Larger files are ignored. Files written by Hanse stay far below this size. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024
 
-/** The members of one pool on disk, and the state that was read from it at the start. */
+/** One pool's members file, and the state loaded from it at startup. */
 export class KnownMembersFile {
   readonly state: KnownMembers
   readonly #path: string
@@ -35,7 +36,7 @@ export class KnownMembersFile {
     this.#clock = dependencies.clock
   }
 
-  /** Reads what is there. A missing file is an empty one. */
+  /** Loads the file. A missing file is treated as empty. */
   static async open(
     path: string,
     options: { rejoinAfterLeave: boolean },
@@ -54,14 +55,14 @@ export class KnownMembersFile {
   }
 
   record(line: string): void {
-    // A line break in a name would forge lines.
+    // A line break in a node name could inject lines.
     const clean = line.replaceAll(/[\r\n]/g, ' ')
     this.state.apply(clean)
     this.#pending.push(clean)
     this.#timer ??= this.#clock.after(FLUSH_AFTER_MS, () => void this.flush())
   }
 
-  /** Writes what is pending; resolves when it is written. */
+  /** Writes the pending lines. */
   flush(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = undefined

@@ -1,25 +1,26 @@
 /**
- * Which members of a pool were alive and how far its clocks were, so that a restarted node finds its pool again.
+ * The Serf snapshot: a pool's live members and Lamport clocks, which let a restarted node rejoin.
  *
- * Lines are appended as things happen and replayed at the start. This file knows their text; known-members-file.ts the disk.
+ * Lines are appended as events occur and replayed at startup. This file handles the format; known-members-file.ts
+ * handles the I/O.
  *
  * Source: docs/protocol/gossip.md §14.
  */
 import { formatHostPort } from '#base'
 
-/** Most members that are kept. */
+/** Maximum number of members stored. */
 export const MAX_KNOWN_MEMBERS = 50_000
 
-/** The line for a member that is alive, with the address where it can be joined again. */
+/** The line for a live member, with the address to rejoin it at. */
 export const aliveLine = (name: string, address: string, port: number): string =>
   `alive: ${name} ${formatHostPort(address, port)}`
 /** The line for a member that left or failed. */
 export const notAliveLine = (name: string): string => `not-alive: ${name}`
-/** The line for the last Lamport time that was seen by one of Serf's three clocks. */
+/** The line for the latest time of one of Serf's three Lamport clocks. */
 export const clockLine = (kind: 'clock' | 'event-clock' | 'query-clock', time: number): string => `${kind}: ${time}`
 export const LEAVE_LINE = 'leave'
 
-/** What the lines of the file add up to. */
+/** The state that results from replaying the file. */
 export class KnownMembers {
   /** Name → "ip:port". */
   readonly alive = new Map<string, string>()
@@ -32,7 +33,7 @@ export class KnownMembers {
     this.#rejoinAfterLeave = options.rejoinAfterLeave
   }
 
-  /** Applies one line; what is not understood is skipped, as a crash may have cut the last line. */
+  /** Applies one line. Invalid lines are skipped, since a crash may have truncated the last one. */
   apply(line: string): void {
     if (line === LEAVE_LINE) {
       if (!this.#rejoinAfterLeave) this.#clear()

@@ -1,14 +1,18 @@
 /**
- * Reports what keeps nodes apart, each finding once a minute, so that an operator can be told which setting to change.
+ * Reports configuration mismatches between nodes, each at most once a minute, so that the operator knows which setting
+ * to change.
  */
 import type { MismatchEvent } from '../api.ts'
 import type { CoreRuntime } from './runtime.ts'
 
-/** The same finding is reported at most this often. */
+/** Minimum interval between reports of the same mismatch. */
 export const MISMATCH_INTERVAL_MS = 60_000
-/** Most findings remembered; beyond it the oldest is forgotten (and may be reported again). */
+/** Maximum number of mismatches tracked. The oldest is evicted, and may then be reported again. */
 export const MAX_MISMATCHES = 1000
-/** Times someone must claim our name, after we refuted, before it counts as another node and not as old news. */
+/**
+ * How many times this node's name must be claimed, despite refutations, to count as a name conflict rather than stale
+ * gossip.
+ */
 const FOREIGN_CLAIMS = 3
 
 export class Mismatches {
@@ -39,7 +43,9 @@ export class Mismatches {
     this.#runtime.emit({ kind: 'event', event: { type: 'mismatch', ...finding } })
   }
 
-  /** Someone else uses our name. Returns whether that happens too often to be left from our own past. */
+  /**
+   * Records a claim on this node's name. Returns whether claims are too frequent to be stale gossip about this node.
+   */
   claimOnOurName(): boolean {
     const now = this.#runtime.nowMs
     this.#claims = [...this.#claims.filter((at) => now - at < MISMATCH_INTERVAL_MS), now].slice(-FOREIGN_CLAIMS)
