@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { chartFiles } from '../../scripts/chart.ts'
 
-test('the chart's CRDs, values schema and README are up to date (npm run chart)', () => {
+test('the CRDs, values schema and README of the chart are up to date (npm run chart)', () => {
   for (const [path, text] of chartFiles()) {
     assert.equal(readFileSync(new URL(`../../charts/hanse/${path}`, import.meta.url), 'utf8'), text, path)
   }
