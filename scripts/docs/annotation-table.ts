@@ -1,0 +1,165 @@
+/**
+ * Descriptions of the Kubernetes annotations and labels, for docs/reference/annotations.md.
+ */
+
+type PodAnnotations = Readonly<Record<string, readonly [value: string, byDefault: string, effect: string]>>
+type PlacedAnnotations = Readonly<Record<string, readonly [object: string, effect: string]>>
+
+const resource = (kind: string, name: string, effect: string) =>
+  ['quantity', `\`connectInject.sidecarProxy.resources.${kind}.${name}\``, effect] as const
+
+/** Annotations that users set on pods, by section of the page. */
+export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
+  Service: {
+    'connect-inject': [
+      'boolean',
+      '`connectInject.default`',
+      'Whether to inject a sidecar. Pods with `hostNetwork`, and pods in excluded namespaces, are never injected.',
+    ],
+    'connect-service': [
+      'name, or list of names',
+      '[derived](../kubernetes/sidecar-injection.md#service-names)',
+      'The service name. A multi-port pod lists several names, and must turn `transparent-proxy` off.',
+    ],
+    'connect-service-port': [
+      'port number or name, or a list',
+      'the first container port',
+      "The application's port. A multi-port pod lists one port for each service.",
+    ],
+    'connect-service-upstreams': [
+      'list of `NAME:PORT`, `NAME:PORT:DATACENTER`, `NAME.svc[.DATACENTER.dc]:PORT` or `prepared_query:NAME:PORT`',
+      'none',
+      'Explicit upstreams. The application reaches each one at `127.0.0.1:PORT`.',
+    ],
+    'kubernetes-service': [
+      'Service name',
+      'every Service that selects the pod',
+      'The Kubernetes Service to use when several select the pod.',
+    ],
+    'service-tags': ['list', 'none', 'Tags of the service instance.'],
+    'connect-service-tags': ['list', 'none', 'Further tags, appended to `service-tags`.'],
+    'service-meta-KEY': [
+      'string',
+      'none',
+      "Sets `KEY` in the instance's service metadata, which a resolver's subsets can filter on.",
+    ],
+  },
+  'Transparent proxy': {
+    'transparent-proxy': [
+      'boolean',
+      'the namespace label of the same name, then `connectInject.transparentProxy.defaultEnabled`',
+      "Whether to redirect the pod's TCP traffic to the sidecar.",
+    ],
+    'transparent-proxy-overwrite-probes': [
+      'boolean',
+      '`connectInject.transparentProxy.defaultOverwriteProbes`',
+      'Whether to rewrite HTTP and gRPC probes so that they do not need mTLS.',
+    ],
+    'transparent-proxy-redirect-ipv6': [
+      'boolean',
+      '`connectInject.transparentProxy.defaultRedirectIPv6`',
+      'Whether to redirect IPv6 traffic too.',
+    ],
+    'transparent-proxy-exclude-inbound-ports': [
+      'list of ports',
+      'none',
+      'Inbound ports that bypass the sidecar, and therefore mTLS and intentions.',
+    ],
+    'transparent-proxy-exclude-outbound-ports': ['list of ports', 'none', 'Destination ports that bypass the sidecar.'],
+    'transparent-proxy-exclude-outbound-cidrs': [
+      'list of CIDRs',
+      'none',
+      'Destination networks that bypass the sidecar.',
+    ],
+    'transparent-proxy-exclude-uids': [
+      'list of user IDs',
+      'none',
+      'Users whose outbound traffic bypasses the sidecar.',
+    ],
+  },
+  'Sidecar container': {
+    'sidecar-proxy-cpu-request': resource('requests', 'cpu', "Envoy's CPU request, such as `100m`."),
+    'sidecar-proxy-cpu-limit': resource('limits', 'cpu', "Envoy's CPU limit."),
+    'sidecar-proxy-memory-request': resource('requests', 'memory', "Envoy's memory request, such as `64Mi`."),
+    'sidecar-proxy-memory-limit': resource('limits', 'memory', "Envoy's memory limit."),
+    'consul-envoy-proxy-concurrency': [
+      '0 to 1024',
+      '`connectInject.sidecarProxy.concurrency`',
+      'The number of Envoy worker threads.',
+    ],
+    'envoy-extra-args': ['arguments, separated by spaces', 'none', "Appended to Envoy's command line."],
+    'consul-sidecar-user-volume': ['JSON list of volumes', 'none', 'Volumes to add to the pod.'],
+    'consul-sidecar-user-volume-mount': ['JSON list of volume mounts', 'none', 'Volume mounts to add to the sidecar.'],
+  },
+  Metrics: {
+    'enable-metrics': [
+      'boolean',
+      '`connectInject.metrics.defaultEnabled`',
+      "Whether to expose the sidecar's metrics to Prometheus.",
+    ],
+    'prometheus-scrape-port': [
+      'port number',
+      '`connectInject.metrics.defaultPrometheusScrapePort`',
+      'The port that Prometheus scrapes. Further sidecars of a multi-port pod use the following ports.',
+    ],
+    'prometheus-scrape-path': [
+      'path',
+      '`connectInject.metrics.defaultPrometheusScrapePath`',
+      'The path that Prometheus scrapes.',
+    ],
+    'enable-metrics-merging': [
+      'boolean',
+      '`connectInject.metrics.defaultEnableMerging`',
+      "Whether to serve the application's metrics together with the sidecar's. Requires `enable-metrics`.",
+    ],
+    'service-metrics-port': [
+      'port number or name',
+      'the service port',
+      "The port of the application's metrics, for merging.",
+    ],
+    'service-metrics-path': ['path', '`/metrics`', "The path of the application's metrics, for merging."],
+  },
+}
+
+/** Annotations and labels that users set on objects other than pods. */
+export const ON_OTHER_OBJECTS: PlacedAnnotations = {
+  'transparent-proxy': ['Namespace (label)', "The default of the pod annotation for the namespace's pods."],
+  'service-name': [
+    'ServiceAccount (annotation)',
+    "The service that the account logs in as, instead of the account's own name.",
+  ],
+  'service-ignore': ['Service (label)', 'With `"true"`, the controller does not use this Service to name pods.'],
+  'migrate-entry': [
+    '[custom resource](custom-resources.md) (annotation)',
+    'With `"true"`, the resource takes over an existing config entry of the same kind and name.',
+  ],
+}
+
+/** Annotations and labels that the webhook, the controller, the chart or a command writes. */
+export const WRITTEN: PlacedAnnotations = {
+  'connect-inject-status': [
+    'Pod (label and annotation)',
+    '`injected` if the pod has a sidecar. Use the label to select mesh pods.',
+  ],
+  'connect-inject-managed-by': [
+    'Pod (label)',
+    'Always `consul-k8s-endpoints-controller`, for dashboards that select pods by it.',
+  ],
+  'transparent-proxy-status': ['Pod', '`enabled` if the pod was injected with transparent proxy.'],
+  'transparent-proxy-ipv6-status': ['Pod', "`enabled` if the pod's IPv6 traffic is redirected too."],
+  'exposed-paths': ['Pod', 'The paths and ports of the rewritten probes, as JSON.'],
+  'hanse/config-checksum': [
+    'Server and controller pods',
+    'A checksum of the configuration, so that a change restarts the pods.',
+  ],
+  'hanse/servers': ['Server pods', 'The number of servers that the pod was configured for.'],
+  'hanse/bootstrapped': [
+    'MutatingWebhookConfiguration',
+    '`"true"` once the first installation has reached the servers.',
+  ],
+  'hanse/content': ["A Gateway's workload objects", 'A hash of the desired object, to detect when it needs an update.'],
+  'hanse/stub-domains': ['The kube-dns ConfigMap', 'The stub domains that `hanse k8s dns` added.'],
+}
+
+/** Annotations that fail admission. */
+export const REJECTED: readonly string[] = ['connect-service-protocol', 'connect-sync-period']

@@ -1,0 +1,89 @@
+/**
+ * Generates docs/reference/annotations.md. The names come from the source code, the descriptions from
+ * annotation-table.ts.
+ */
+import { warningsAbout } from '../../src/kubernetes/injection/annotations.ts'
+import { ON_OTHER_OBJECTS, POD_SECTIONS, REJECTED, WRITTEN } from './annotation-table.ts'
+import { code, differences, page, type Reference, sources, table } from './reference.ts'
+
+const PREFIX = 'consul.hashicorp.com/'
+/** A call of an accessor of the class `Annotations`. Captures the first argument. */
+const ACCESSOR = /(?:\bannotations|new Annotations\([^)]*\))\s*\.\w+\(\s*('[^']+'|`[^`]+`|\w+)/g
+/** A constant with a whole key. */
+const KEY = /['`](?:(?:\$\{PREFIX\}|\$\{GROUP\}\/|consul\.hashicorp\.com\/)([\w-]+)|(hanse\/[\w-]+))['`]/g
+const KEY_IN_CHART = /^ +(hanse\/[\w-]+):/gm
+/** These look like keys, but are an API version, a controller name, a condition type and config entry metadata. */
+const NOT_ANNOTATIONS = new Set([
+  ...['v1alpha1', 'gateway-controller', 'FieldsSupported'],
+  ...['source-datacenter', 'hanse/gateway-api'],
+])
+
+/** Evaluates an accessor's argument: a literal, a template, a constant, or a variable that ranges over literals. */
+function valuesOf(argument: string, source: string): readonly string[] {
+  if (/^['`]/.test(argument)) {
+    const [, before = '', variable, after = ''] = /^.(.*?)(?:\$\{(\w+)\}(.*))?.$/.exec(argument) ?? []
+    if (variable === undefined) return [before]
+    return valuesOf(variable, source).flatMap((value) => valuesOf(`\`${before}${value}${after}\``, source))
+  }
+  const list = String.raw`\[[^[\]]*\]`
+  const declarations = [
+    String.raw`const ${argument} (?:=|of) ('[^']+'|${list})`,
+    String.raw`(${list})\.\w+\(\(${argument}\)`,
+    String.raw`\(${argument}: ('[^)]+')\)`,
+  ]
+  const literals = declarations.map((pattern) => new RegExp(pattern).exec(source)?.[1]).find(Boolean) ?? ''
+  const values = [...literals.matchAll(/'([^']+)'/g)].map(([, text = '']) => text)
+  // An argument that cannot be evaluated is reported as undocumented instead of being skipped.
+  return values.length > 0 ? values : [`<${argument}>`]
+}
+
+/** Finds the annotations and labels that a source file reads or writes. Consul's prefix is left out. */
+export function annotationsIn(source: string): readonly string[] {
+  const read = [...source.matchAll(ACCESSOR)].flatMap(([, argument = '']) => valuesOf(argument, source))
+  const keys = [...source.matchAll(KEY), ...source.matchAll(KEY_IN_CHART)].map(([, name, own]) => name ?? own ?? '')
+  return [...read, ...keys]
+    .filter((name) => !NOT_ANNOTATIONS.has(name))
+    .map((name) => (name.endsWith('-') ? `${name}KEY` : name))
+}
+
+/** The annotations that have no effect, with the webhook's explanations for a pod that sets all of them. */
+function ignored(): readonly (readonly string[])[] {
+  const warnings = warningsAbout(new Proxy({}, { get: () => 'true' }))
+  return warnings.map((warning) => {
+    const [, key = '', reason = ''] = /"([^"]+)"[^:]*: (.*)/.exec(warning) ?? []
+    const sentence = reason.replace(/^./, (letter) => letter.toUpperCase()).replaceAll('"', '`')
+    return [code(key.slice(PREFIX.length)), `${sentence}.`]
+  })
+}
+
+const rows = (described: Readonly<Record<string, readonly string[]>>) =>
+  Object.entries(described).map(([name, cells]) => [code(name), ...cells])
+
+export function annotationReference(): Reference {
+  const files = [...sources('src/kubernetes'), ...sources('src/acl'), ...sources('charts/hanse/templates', '.yaml')]
+  const documented = [...Object.values(POD_SECTIONS), ON_OTHER_OBJECTS, WRITTEN].flatMap(Object.keys)
+  const text = page('Annotations and labels', 'annotation-table.ts', [
+    `Names without a slash on this page have the prefix \`${PREFIX}\`, and are compatible with
+[Consul's annotations](https://developer.hashicorp.com/consul/docs/reference/k8s/annotation-label). Set them on the pod template unless noted
+otherwise. The webhook rejects a pod with an invalid value.`,
+    `Kubernetes requires string values, so quote booleans and numbers: \`"true"\`, \`"8080"\`. Lists are comma-separated. A default that starts with
+\`connectInject\` is a [Helm value](../../charts/hanse/README.md). For a guide, see [Sidecar injection](../kubernetes/sidecar-injection.md).`,
+    ...Object.entries(POD_SECTIONS).flatMap(([title, annotations]) => [
+      `## ${title}`,
+      table(['Annotation', 'Value', 'Default', 'Effect'], rows(annotations)),
+    ]),
+    '## On other objects',
+    table(['Name', 'Set on', 'Effect'], rows(ON_OTHER_OBJECTS)),
+    '## Set by Hanse',
+    `Do not set or change these. With \`enable-metrics\`, the webhook also adds \`prometheus.io/scrape\`, \`prometheus.io/port\` and
+\`prometheus.io/path\` to the pod.`,
+    table(['Name', 'Set on', 'Meaning'], rows(WRITTEN)),
+    '## Unsupported annotations',
+    `The webhook rejects ${REJECTED.map(code).join(' and ')}. Set the protocol in a
+[ServiceDefaults](custom-resources.md#servicedefaults) resource.`,
+    'The following annotations are accepted with a warning, and have no effect.',
+    table(['Annotation', 'Reason or alternative'], ignored()),
+  ])
+  const inCode = files.flatMap(([, source]) => annotationsIn(source))
+  return { text, problems: differences(inCode, [...documented, ...REJECTED]) }
+}

@@ -1,0 +1,141 @@
+/**
+ * Generates docs/reference/custom-resources.md. The fields and their types come from the CRD schemas, the descriptions
+ * from custom-resource-table.ts.
+ */
+import { stringify } from 'yaml'
+import { messageOf } from '#base'
+import { CUSTOM_RESOURCES, crdManifest } from '#kubernetes'
+import { entryKind } from '#mesh'
+import { type CustomResourceKind, entryOf } from '../../src/kubernetes/definitions/custom-resources.ts'
+import { COMMON_FIELDS, type Fields, RESOURCES, type Resource, SHARED_TYPES } from './custom-resource-table.ts'
+import { code, differences, page, type Reference, table } from './reference.ts'
+
+/** The subset of OpenAPI that the CRDs use. */
+interface Schema {
+  readonly type?: string
+  readonly enum?: readonly string[]
+  readonly properties?: Readonly<Record<string, Schema>>
+  readonly items?: Schema
+  readonly additionalProperties?: Schema
+  readonly 'x-kubernetes-int-or-string'?: boolean
+}
+
+interface Crd {
+  readonly spec: { readonly versions: readonly { readonly schema: { readonly openAPIV3Schema: Schema } }[] }
+}
+
+const specOf = (kind: CustomResourceKind): Schema =>
+  (crdManifest(kind) as Crd).spec.versions[0]?.schema.openAPIV3Schema.properties?.['spec'] ?? {}
+
+const link = (title: string): string => `[${title}](#${title.toLowerCase()})`
+
+/** @param object - the name to show for an object type */
+function typeOf(schema: Schema, object = 'object'): string {
+  if (schema.items) return `list of ${typeOf(schema.items, object)}`
+  if (schema.additionalProperties) return `map of ${typeOf(schema.additionalProperties, object)}`
+  if (schema.enum) return schema.enum.filter(Boolean).map(code).join(', ')
+  if (schema['x-kubernetes-int-or-string']) return 'duration'
+  return schema.type === 'object' ? object : (schema.type ?? 'any')
+}
+
+/** Collects the table rows of every resource and shared type while it walks the schemas. */
+class FieldTables {
+  /** Rows by owner (a resource or a shared type), then by field path. */
+  readonly #rows = new Map<string, Map<string, readonly string[]>>()
+  readonly #undescribed: string[] = []
+
+  add(owner: string, fields: Fields, schema: Schema, prefix = ''): void {
+    const rows = this.#rows.get(owner) ?? new Map<string, readonly string[]>()
+    this.#rows.set(owner, rows)
+    for (const [name, field] of Object.entries(schema.properties ?? {})) {
+      const path = prefix + name
+      const element = field.items ?? field.additionalProperties ?? field
+      const described = fields[path] ?? COMMON_FIELDS[name]
+      if (typeof described === 'object') {
+        const [type, text] = described
+        rows.set(path, [code(path), typeOf(field, link(type)), text])
+        this.add(type, SHARED_TYPES[type] ?? {}, element)
+        continue
+      }
+      // An object that only groups other fields needs no row of its own.
+      if (described !== undefined) rows.set(path, [code(path), typeOf(field), described])
+      else if (!element.properties) this.#undescribed.push(`${owner}.${path}`)
+      this.add(owner, fields, element, `${path}${field.items ? '[]' : field.additionalProperties ? '.*' : ''}.`)
+    }
+  }
+
+  table(owner: string): string {
+    return table(['Field', 'Type', 'Description'], [...(this.#rows.get(owner)?.values() ?? [])])
+  }
+
+  problems(tables: readonly (readonly [string, Fields])[]): readonly string[] {
+    const unused = tables.flatMap(([owner, fields]) =>
+      Object.keys(fields).flatMap((path) => (this.#rows.get(owner)?.has(path) ? [] : [`${owner}.${path}`])),
+    )
+    return differences(this.#undescribed, unused)
+  }
+}
+
+const exampleOf = ({ group, version, kind }: CustomResourceKind, { name, spec }: Resource) => ({
+  apiVersion: `${group}/${version}`,
+  kind,
+  metadata: { name },
+  spec,
+})
+
+/** Validates an example with the conversion that the webhook uses. */
+function exampleProblems(kind: CustomResourceKind, resource: Resource): readonly string[] {
+  try {
+    entryOf(kind, exampleOf(kind, resource), 'dc1')
+    return []
+  } catch (error) {
+    return [`the example of ${kind.kind} is invalid: ${messageOf(error)}`]
+  }
+}
+
+function overviewRow(kind: CustomResourceKind, { named }: Resource): readonly string[] {
+  const { read, write } = entryKind(kind.entryKind)
+  const toRead = read === 'anyone' ? 'none' : code(`${read}:read`)
+  return [link(kind.kind), code(kind.entryKind), named, toRead, code(`${write}:write`)]
+}
+
+export function customResourceReference(resources = RESOURCES): Reference {
+  const kinds = Object.entries(resources).flatMap(([name, resource]) =>
+    CUSTOM_RESOURCES.filter(({ kind }) => kind === name).map((kind) => ({ kind, resource })),
+  )
+  const tables = new FieldTables()
+  for (const { kind, resource } of kinds) tables.add(kind.kind, resource.fields, specOf(kind))
+  const text = page('Custom resources (CRDs)', 'custom-resource-table.ts', [
+    `The controller writes each custom resource to the primary datacenter as a
+[config entry](https://developer.hashicorp.com/consul/docs/fundamentals/config-entry), which then applies in every cluster. For worked examples, see
+[Traffic management](../traffic-management.md). Gateway and route resources are described in [Kubernetes Gateway API](../kubernetes/gateway-api.md).`,
+    table(
+      ['Kind', 'Config entry', '`metadata.name`', 'ACL to read the entry', 'ACL to write it'],
+      kinds.map(({ kind, resource }) => overviewRow(kind, resource)),
+    ),
+    `- Create each resource in one cluster only. The controller does not overwrite an entry that another cluster or tool created, unless the resource
+  has the annotation [\`migrate-entry\`](annotations.md#on-other-objects).
+- The webhook [validates](../operating/service-mesh.md#validation-on-write) a resource when you apply it. The \`Synced\` condition in its status
+  shows whether the entry was written, and \`status.lastSyncedTime\` shows when.
+- The tables list the fields of \`spec\`. In a path, \`[]\` is a list item and \`*\` is a map key. A duration is a string such as \`30s\` or \`1m30s\`.
+  Regular expressions use RE2 syntax.`,
+    ...kinds.flatMap(({ kind, resource }) => [
+      `## ${kind.kind}`,
+      resource.purpose,
+      `\`\`\`yaml\n${stringify(exampleOf(kind, resource))}\`\`\``,
+      tables.table(kind.kind),
+    ]),
+    '## Shared types',
+    ...Object.keys(SHARED_TYPES).flatMap((type) => [`### ${type}`, tables.table(type)]),
+  ])
+  const described = kinds.map(({ kind, resource }) => [kind.kind, resource.fields] as const)
+  const problems = [
+    ...differences(
+      CUSTOM_RESOURCES.map(({ kind }) => kind),
+      Object.keys(resources),
+    ),
+    ...tables.problems([...described, ...Object.entries(SHARED_TYPES)]),
+    ...kinds.flatMap(({ kind, resource }) => exampleProblems(kind, resource)),
+  ]
+  return { text, problems }
+}

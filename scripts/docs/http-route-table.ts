@@ -1,0 +1,371 @@
+/**
+ * Descriptions of the HTTP routes, for docs/reference/http-routes.md. test/servers/rights-http.test.ts compares the
+ * permissions with those that a server enforces.
+ */
+
+export type RouteDescription = readonly [purpose: string, permission: string, blocking?: 'index' | 'hash']
+
+const CATALOG_READ = 'node:read and service:read'
+const CHECK_WRITE = "service:write, or node:write for a node's check"
+const CHECK_READ = "node:read, and service:read for a service's check"
+const MESH_READ = 'node:read, and service:read on the service and its sidecar'
+const GATEWAY_READ = 'node:read, and service:read on the gateway and the service'
+const ENTRY_WRITE = 'service:write, intention:write or mesh:write, [by kind](custom-resources.md)'
+
+/** Routes by section of the page. A key is a method and a path, in which `:name` is a parameter. */
+export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, RouteDescription>>>> = {
+  Catalog: {
+    'PUT /v1/catalog/register': [
+      'Registers a node, service instance or check.',
+      "node:write for a node; service:write for an instance, and for a sidecar's destination",
+    ],
+    'PUT /v1/catalog/deregister': [
+      'Removes a node, service instance or check.',
+      'node:write, or service:write for an instance',
+    ],
+    'GET /v1/catalog/datacenters': ['Lists the known datacenters.', 'none'],
+    'GET /v1/catalog/nodes': ['Lists nodes.', 'node:read', 'index'],
+    'GET /v1/catalog/services': ['Lists service names and their tags.', 'service:read', 'index'],
+    'GET /v1/catalog/service/:service': ["Lists a service's instances.", CATALOG_READ, 'index'],
+    'GET /v1/catalog/connect/:service': [
+      "Lists a service's mesh-capable instances, such as its sidecars.",
+      MESH_READ,
+      'index',
+    ],
+    'GET /v1/catalog/node/:node': ['Reads a node, with its service instances as a map.', CATALOG_READ, 'index'],
+    'GET /v1/catalog/node-services/:node': [
+      'Reads a node, with its service instances as a list.',
+      CATALOG_READ,
+      'index',
+    ],
+    'GET /v1/catalog/gateway-services/:gateway': [
+      'Lists the services of an ingress or terminating gateway.',
+      'service:read on the gateway and the service',
+      'index',
+    ],
+  },
+  Health: {
+    'GET /v1/health/service/:service': [
+      "Lists a service's instances with their nodes and checks.",
+      CATALOG_READ,
+      'index',
+    ],
+    'GET /v1/health/connect/:service': [
+      "Lists a service's mesh-capable instances with their nodes and checks.",
+      MESH_READ,
+      'index',
+    ],
+    'GET /v1/health/ingress/:service': [
+      'Lists the ingress gateway instances that expose a service.',
+      GATEWAY_READ,
+      'index',
+    ],
+    'GET /v1/health/checks/:service': ["Lists a service's checks.", CATALOG_READ, 'index'],
+    'GET /v1/health/node/:node': ["Lists a node's checks.", CHECK_READ, 'index'],
+    'GET /v1/health/state/:state': [
+      'Lists the checks that are `passing`, `warning` or `critical`, or all with `any`.',
+      CHECK_READ,
+      'index',
+    ],
+  },
+  'Config entries': {
+    'PUT /v1/config': [
+      'Creates or replaces a config entry.',
+      `${ENTRY_WRITE}; service:read on services that it routes to`,
+    ],
+    'GET /v1/config/:kind': [
+      'Lists the config entries of a kind.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'GET /v1/config/:kind/:name': [
+      'Reads a config entry.',
+      'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
+      'index',
+    ],
+    'DELETE /v1/config/:kind/:name': ['Deletes a config entry.', ENTRY_WRITE],
+    'GET /v1/discovery-chain/:service': [
+      "Compiles a service's routers, splitters and resolvers into its discovery chain.",
+      'service:read',
+      'index',
+    ],
+    'POST /v1/discovery-chain/:service': [
+      'Compiles a discovery chain with the overrides in the body.',
+      'service:read',
+      'index',
+    ],
+  },
+  Intentions: {
+    'GET /v1/connect/intentions': ['Lists intentions.', 'intention:read', 'index'],
+    'GET /v1/connect/intentions/exact': ['Reads the intention from `?source=` to `?destination=`.', 'intention:read'],
+    'PUT /v1/connect/intentions/exact': [
+      'Creates or replaces the intention from `?source=` to `?destination=`.',
+      'intention:write',
+    ],
+    'DELETE /v1/connect/intentions/exact': [
+      'Deletes the intention from `?source=` to `?destination=`.',
+      'intention:write',
+    ],
+    'GET /v1/connect/intentions/match': [
+      'Lists the intentions that match a source or destination, in order of precedence.',
+      'intention:read',
+      'index',
+    ],
+    'GET /v1/connect/intentions/check': ['Reports whether `?source=` may connect to `?destination=`.', 'service:read'],
+    'POST /v1/connect/intentions': ['Creates an intention with an ID (legacy API).', 'intention:write'],
+    'GET /v1/connect/intentions/:id': ['Reads an intention by ID (legacy API).', 'intention:read'],
+    'PUT /v1/connect/intentions/:id': ['Updates an intention by ID (legacy API).', 'intention:write'],
+    'DELETE /v1/connect/intentions/:id': ['Deletes an intention by ID (legacy API).', 'intention:write'],
+    'POST /v1/agent/connect/authorize': ['Authorizes a connection to a mesh-native service.', 'service:write'],
+  },
+  'Mesh CA': {
+    'GET /v1/connect/ca/roots': ['Lists the trusted root certificates.', 'none', 'index'],
+    'GET /v1/agent/connect/ca/roots': ['The same as `/v1/connect/ca/roots`.', 'none', 'index'],
+    'GET /v1/agent/connect/ca/leaf/:service': [
+      "Returns a service's leaf certificate and private key.",
+      'service:write',
+      'index',
+    ],
+    'GET /v1/connect/ca/configuration': ['Reads the CA configuration.', 'operator:write'],
+    'PUT /v1/connect/ca/configuration': ['Updates the CA configuration, which can rotate the root.', 'operator:write'],
+  },
+  Agent: {
+    'GET /v1/agent/self': ["Returns the agent's configuration and gossip member information.", 'agent:read'],
+    'GET /v1/agent/version': ["Returns the agent's version.", 'agent:read'],
+    'GET /v1/agent/host': ["Describes the agent's host.", 'operator:read'],
+    'GET /v1/agent/metrics': ['Returns the [metrics](metrics.md), as JSON or in the Prometheus format.', 'agent:read'],
+    'GET /v1/agent/metrics/stream': ['Streams the metrics until the client disconnects.', 'agent:read'],
+    'GET /v1/agent/monitor': ['Streams the log until the client disconnects.', 'agent:read'],
+    'GET /v1/agent/members': ['Lists the members of the LAN gossip pool, or of the WAN pool with `?wan`.', 'node:read'],
+    'PUT /v1/agent/join/:address': ['Joins the agent at an address.', 'agent:write'],
+    'PUT /v1/agent/leave': ['Leaves the cluster gracefully and stops the agent.', 'agent:write'],
+    'PUT /v1/agent/force-leave/:node': ['Marks a failed member as left.', 'operator:write'],
+    'PUT /v1/agent/reload': ['Reloads the configuration.', 'agent:write'],
+    'PUT /v1/agent/maintenance': ["Turns maintenance mode on or off for the agent's node (`?enable=`).", 'node:write'],
+    'PUT /v1/agent/token/:kind': [
+      "Sets one of the agent's ACL tokens, such as `default`, `agent` or `replication`.",
+      'agent:write',
+    ],
+  },
+  'Agent services and checks': {
+    'GET /v1/agent/services': ['Lists the service instances registered with this agent.', 'service:read'],
+    'GET /v1/agent/service/:id': ['Reads a local service instance.', 'service:read', 'hash'],
+    'PUT /v1/agent/service/register': ['Registers a service instance with this agent.', 'service:write'],
+    'PUT /v1/agent/service/deregister/:id': ['Removes a local service instance.', 'service:write'],
+    'PUT /v1/agent/service/maintenance/:id': [
+      'Turns maintenance mode on or off for an instance (`?enable=`).',
+      'service:write',
+    ],
+    'GET /v1/agent/health/service/id/:id': [
+      "Returns a local instance's health, also as the HTTP status.",
+      'service:read',
+    ],
+    'GET /v1/agent/health/service/name/:service': [
+      "Returns the health of a service's local instances, also as the HTTP status.",
+      'service:read',
+    ],
+    'GET /v1/agent/checks': [
+      'Lists the checks registered with this agent.',
+      "service:read, or node:read for a node's check",
+    ],
+    'PUT /v1/agent/check/register': ['Registers a check with this agent.', CHECK_WRITE],
+    'PUT /v1/agent/check/deregister/:id': ['Removes a local check.', CHECK_WRITE],
+    'PUT /v1/agent/check/pass/:id': ['Sets a TTL check to `passing`.', CHECK_WRITE],
+    'PUT /v1/agent/check/warn/:id': ['Sets a TTL check to `warning`.', CHECK_WRITE],
+    'PUT /v1/agent/check/fail/:id': ['Sets a TTL check to `critical`.', CHECK_WRITE],
+    'PUT /v1/agent/check/update/:id': ["Sets a TTL check's status and output.", CHECK_WRITE],
+  },
+  'Key/value store and sessions': {
+    'GET /v1/kv/:key': ['Reads a key. With `?recurse` or `?keys`, lists a prefix.', 'key:read', 'index'],
+    'PUT /v1/kv/:key': [
+      'Writes a key. Supports check-and-set (`?cas=`) and locks (`?acquire=`, `?release=`).',
+      'key:write',
+    ],
+    'DELETE /v1/kv/:key': ['Deletes a key, or a prefix with `?recurse`.', 'key:write'],
+    'PUT /v1/txn': [
+      'Runs key, node, service and check operations atomically.',
+      'those of each operation, such as key:write, node:write or service:write',
+    ],
+    'PUT /v1/session/create': ['Creates a session.', 'session:write'],
+    'PUT /v1/session/renew/:id': ["Renews a session's TTL.", 'session:write'],
+    'PUT /v1/session/destroy/:id': ['Destroys a session and releases its locks.', 'session:write'],
+    'GET /v1/session/info/:id': ['Reads a session.', 'session:read', 'index'],
+    'GET /v1/session/node/:node': ["Lists a node's sessions.", 'session:read', 'index'],
+    'GET /v1/session/list': ['Lists sessions.', 'session:read', 'index'],
+  },
+  'Prepared queries, events and coordinates': {
+    'GET /v1/query': ['Lists prepared queries.', 'query:read', 'index'],
+    'POST /v1/query': ['Creates a prepared query.', 'query:write'],
+    'GET /v1/query/:id': ['Reads a prepared query.', 'query:read', 'index'],
+    'GET /v1/query/:id/execute': [
+      'Executes a prepared query, by ID or name.',
+      `${CATALOG_READ}; the query's own token is used if it has one`,
+    ],
+    'GET /v1/query/:id/explain': [
+      'Shows the query that an ID or name resolves to, with its template applied.',
+      'query:read',
+    ],
+    'PUT /v1/query/:id': ['Updates a prepared query.', 'query:write'],
+    'DELETE /v1/query/:id': ['Deletes a prepared query.', 'query:write'],
+    'PUT /v1/event/fire/:name': ['Fires a user event.', 'event:write'],
+    'GET /v1/event/list': ['Lists the recent user events that this agent received.', 'event:read', 'index'],
+    'GET /v1/coordinate/datacenters': ["Lists the servers' WAN network coordinates.", 'none'],
+    'GET /v1/coordinate/nodes': ["Lists the nodes' LAN network coordinates.", 'node:read', 'index'],
+    'GET /v1/coordinate/node/:node': ["Reads a node's network coordinate.", 'node:read', 'index'],
+    'PUT /v1/coordinate/update': ["Updates a node's network coordinate.", 'node:write'],
+  },
+  ACLs: {
+    'PUT /v1/acl/bootstrap': ['Creates the first management token. Works only once.', 'none'],
+    'GET /v1/acl/replication': ['Returns the status of ACL replication.', 'none'],
+    'POST /v1/acl/login': ["Exchanges an auth method's bearer token for an ACL token.", 'none'],
+    'POST /v1/acl/logout': ["Deletes the request's token, if a login created it.", 'none'],
+    'GET /v1/acl/tokens': ['Lists tokens.', 'acl:read', 'index'],
+    'PUT /v1/acl/token': ['Creates a token.', 'acl:write'],
+    'GET /v1/acl/token/self': ["Reads the request's own token.", 'none', 'index'],
+    'GET /v1/acl/token/:accessor': ['Reads a token.', 'acl:read', 'index'],
+    'PUT /v1/acl/token/:accessor': ['Updates a token.', 'acl:write'],
+    'PUT /v1/acl/token/:accessor/clone': ['Clones a token.', 'acl:write'],
+    'DELETE /v1/acl/token/:accessor': ['Deletes a token.', 'acl:write'],
+    'GET /v1/acl/policies': ['Lists policies.', 'acl:read', 'index'],
+    'PUT /v1/acl/policy': ['Creates a policy.', 'acl:write'],
+    'GET /v1/acl/policy/:id': ['Reads a policy.', 'acl:read', 'index'],
+    'GET /v1/acl/policy/name/:name': ['Reads a policy by name.', 'acl:read', 'index'],
+    'PUT /v1/acl/policy/:id': ['Updates a policy.', 'acl:write'],
+    'DELETE /v1/acl/policy/:id': ['Deletes a policy.', 'acl:write'],
+    'GET /v1/acl/templated-policies': ['Lists the policy templates.', 'acl:read'],
+    'GET /v1/acl/templated-policy/name/:name': ['Reads a policy template.', 'acl:read'],
+    'POST /v1/acl/templated-policy/preview/:name': [
+      'Renders a policy template with the variables in the body.',
+      'acl:read',
+    ],
+    'GET /v1/acl/roles': ['Lists roles.', 'acl:read', 'index'],
+    'PUT /v1/acl/role': ['Creates a role.', 'acl:write'],
+    'GET /v1/acl/role/:id': ['Reads a role.', 'acl:read', 'index'],
+    'GET /v1/acl/role/name/:name': ['Reads a role by name.', 'acl:read', 'index'],
+    'PUT /v1/acl/role/:id': ['Updates a role.', 'acl:write'],
+    'DELETE /v1/acl/role/:id': ['Deletes a role.', 'acl:write'],
+    'GET /v1/acl/auth-methods': ['Lists auth methods.', 'acl:read', 'index'],
+    'PUT /v1/acl/auth-method': ['Creates an auth method.', 'acl:write'],
+    'GET /v1/acl/auth-method/:name': ['Reads an auth method.', 'acl:read', 'index'],
+    'PUT /v1/acl/auth-method/:name': ['Updates an auth method.', 'acl:write'],
+    'DELETE /v1/acl/auth-method/:name': ['Deletes an auth method.', 'acl:write'],
+    'GET /v1/acl/binding-rules': ['Lists binding rules.', 'acl:read', 'index'],
+    'PUT /v1/acl/binding-rule': ['Creates a binding rule.', 'acl:write'],
+    'GET /v1/acl/binding-rule/:id': ['Reads a binding rule.', 'acl:read', 'index'],
+    'PUT /v1/acl/binding-rule/:id': ['Updates a binding rule.', 'acl:write'],
+    'DELETE /v1/acl/binding-rule/:id': ['Deletes a binding rule.', 'acl:write'],
+  },
+  Operator: {
+    'GET /v1/status/leader': ["Returns the leader's address.", 'none'],
+    'GET /v1/status/peers': ["Lists the servers' addresses.", 'none'],
+    'GET /v1/snapshot': ['Downloads a [snapshot](../operating/backup.md).', 'acl:write'],
+    'PUT /v1/snapshot': ['Restores a snapshot.', 'acl:write'],
+    'GET /v1/operator/keyring': ['Lists the gossip encryption keys.', 'keyring:read'],
+    'POST /v1/operator/keyring': ['Installs a gossip encryption key.', 'keyring:write'],
+    'PUT /v1/operator/keyring': ['Makes an installed key the primary key.', 'keyring:write'],
+    'DELETE /v1/operator/keyring': ['Removes a gossip encryption key.', 'keyring:write'],
+    'GET /v1/operator/raft/configuration': ['Lists the servers and shows the leader.', 'operator:read'],
+    'DELETE /v1/operator/raft/peer': ['Removes a server by `?id=` or `?address=`.', 'operator:write'],
+    'POST /v1/operator/raft/transfer-leader': ['Transfers leadership to another server.', 'operator:write'],
+    'PUT /v1/operator/raft/transfer-leader': ['The same as `POST`.', 'operator:write'],
+    'GET /v1/operator/autopilot/configuration': ['Reads the autopilot configuration.', 'operator:read'],
+    'PUT /v1/operator/autopilot/configuration': ['Updates the autopilot configuration.', 'operator:write'],
+    'GET /v1/operator/autopilot/health': ["Returns the servers' health and failure tolerance.", 'operator:read'],
+    'GET /v1/operator/autopilot/state': ["Returns each server's detailed autopilot state.", 'operator:read'],
+    'GET /v1/operator/usage': [
+      'Counts nodes, services and instances, in all datacenters with `?global`.',
+      'operator:read',
+    ],
+  },
+  'Cluster peering': {
+    'GET /v1/peerings': ['Returns an empty list: Hanse does not support cluster peering.', 'none', 'index'],
+    'GET /v1/peering/:name': ['Always fails with `PEERING_UNKNOWN`.', 'none'],
+    'POST /v1/peering/:action': ['Always fails with `PEERING_UNSUPPORTED`.', 'none'],
+    'GET /v1/exported-services': [
+      'Lists the services exported to peers. Empty for a Hanse datacenter.',
+      'none',
+      'index',
+    ],
+  },
+  'Internal: federation and proxies': {
+    'GET /v1/internal/ready': ['Readiness probe. Succeeds if this server knows a leader.', 'none'],
+    'GET /v1/internal/federation-status': ['Returns the report of `hanse federation status`.', 'agent:read'],
+    'PUT /v1/internal/federation-primary': [
+      'Selects the primary to replicate from (`hanse federation follow-primary`).',
+      'operator:write',
+    ],
+    'GET /v1/internal/federation-states': ["Lists every datacenter's federation state.", 'operator:read', 'index'],
+    'GET /v1/internal/federation-state/:datacenter': [
+      "Reads a datacenter's federation state.",
+      'operator:read',
+      'index',
+    ],
+    'GET /v1/internal/federation-states/mesh-gateways': [
+      "Lists every datacenter's mesh gateways.",
+      CATALOG_READ,
+      'index',
+    ],
+    'PUT /v1/internal/gateway-traffic': [
+      "Receives a mesh gateway's traffic report.",
+      'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
+    ],
+    'GET /v1/internal/proxies': ['Lists the connected proxies, optionally of one `?service=`.', 'service:read'],
+    'GET /v1/internal/proxy-snapshot/:id': [
+      "Returns a built-in proxy's configuration, including its private key.",
+      'service:write',
+      'hash',
+    ],
+    'DELETE /v1/internal/proxy-snapshot/:id': ['Reports that a built-in sidecar is stopping.', 'service:write'],
+    'GET /v1/internal/service-dump': [
+      'Lists the instances of one `?kind=`, such as `connect-proxy`.',
+      CATALOG_READ,
+      'index',
+    ],
+    'PUT /v1/internal/service-virtual-ip': ['Assigns manual virtual IPs to a service.', 'mesh:write'],
+    'GET /v1/internal/troubleshoot/call': [
+      'Diagnoses a call from `?source=` to `?destination=` (`hanse troubleshoot call`).',
+      MESH_READ,
+    ],
+    'GET /v1/internal/troubleshoot/chain/:service': ["Explains a service's discovery chain.", 'service:read'],
+  },
+  'Internal: web UI': {
+    'GET /': ['Redirects to `/ui/`. This route and the next three exist only if the web UI is enabled.', 'none'],
+    'GET /ui': ['Redirects to `/ui/`.', 'none'],
+    'GET /ui/:path': ["Serves the web UI's files.", 'none'],
+    'GET /robots.txt': ['Asks crawlers not to index the server.', 'none'],
+    'POST /v1/internal/acl/authorize': ["Reports which of the listed permissions the request's token has.", 'none'],
+    'POST /v1/internal/acl/preview': ['Previews what a policy, role or token would allow.', 'acl:read'],
+    'GET /v1/internal/summary/services': ['Lists services with their health counts.', CATALOG_READ, 'index'],
+    'GET /v1/internal/summary/instances/:service': [
+      "Lists a service's instances with their health.",
+      CATALOG_READ,
+      'index',
+    ],
+    'GET /v1/internal/summary/nodes': ['Lists nodes with their health counts.', 'node:read', 'index'],
+    'GET /v1/internal/summary/failing': ['Summarizes the failing checks.', CATALOG_READ, 'index'],
+    'GET /v1/internal/ui/services': ["Lists service summaries in the format of Consul's UI.", CATALOG_READ, 'index'],
+    'GET /v1/internal/ui/nodes': ['Lists nodes with their services and checks.', 'node:read', 'index'],
+    'GET /v1/internal/ui/node/:node': ['Reads a node with its services and checks.', 'node:read', 'index'],
+    'GET /v1/internal/ui/catalog-overview': ['Counts nodes, services and checks by health.', 'operator:read'],
+    'GET /v1/internal/ui/service-topology/:service': [
+      "Lists a service's upstreams and downstreams.",
+      'service:read',
+      'index',
+    ],
+    'GET /v1/internal/ui/gateway-services-nodes/:gateway': [
+      'Summarizes the services behind a gateway.',
+      GATEWAY_READ,
+      'index',
+    ],
+    'GET /v1/internal/ui/gateway-intentions/:gateway': [
+      "Lists the intentions of a terminating gateway's services.",
+      'service:read on the gateway, and intention:read',
+      'index',
+    ],
+    'GET /v1/internal/ui/exported-services': [
+      'Lists the services exported to a `?peer=`. Empty for a Hanse datacenter.',
+      'none',
+      'index',
+    ],
+  },
+}

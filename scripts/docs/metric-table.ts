@@ -1,0 +1,215 @@
+/**
+ * Descriptions of the metrics, for docs/reference/metrics.md.
+ */
+
+export type MetricType = 'counter' | 'gauge' | 'summary'
+export type Metric = readonly [type: MetricType, labels: readonly string[], meaning: string]
+type MetricTable = Readonly<Record<string, Metric>>
+
+const counter = (meaning: string, ...labels: string[]): Metric => ['counter', labels, meaning]
+const gauge = (meaning: string, ...labels: string[]): Metric => ['gauge', labels, meaning]
+const summary = (meaning: string, ...labels: string[]): Metric => ['summary', labels, meaning]
+const timeTo = (operation: string): Metric => summary(`Time to ${operation}.`)
+
+/** The servers' metrics, by section of the page. */
+export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
+  'Federation and replication': {
+    'hanse.federation.problems': gauge('Number of problems that `hanse federation status` reports on this server.'),
+    'hanse.federation.reachable': gauge(
+      "1 if this server can reach the remote datacenter's servers, otherwise 0.",
+      'datacenter',
+    ),
+    'hanse.federation.degraded': gauge(
+      '1 if this secondary has [lost its primary](../operating/federate.md#when-the-primary-is-unreachable), otherwise 0.',
+    ),
+    'hanse.federation.primary_replaced': gauge(
+      '1 if the primary is a different cluster, or has different data, than this secondary replicated from, otherwise 0.',
+    ),
+    'hanse.federation.connections': gauge(
+      'Open connections between the local mesh gateways and a remote datacenter, as the gateways report them.',
+      'datacenter',
+    ),
+    'hanse.federation.bytes_sent': counter(
+      'Bytes that the local mesh gateways reported sending to a remote datacenter.',
+      'datacenter',
+    ),
+    'hanse.federation.bytes_received': counter(
+      'Bytes that the local mesh gateways reported receiving from a remote datacenter.',
+      'datacenter',
+    ),
+    'hanse.replication.lag_seconds': gauge("A secondary's replication lag, in seconds.", 'type'),
+    'hanse.replication.unreadable': gauge("Number of the primary's records that a secondary cannot replicate.", 'type'),
+    'consul.leader.replication.TYPE.status': gauge(
+      '1 if the last replication round succeeded, otherwise 0. `TYPE` is the replicated data, such as `config-entries`, `acl-policies`, `acl-roles` or `acl-tokens`.',
+    ),
+    'consul.leader.replication.TYPE.index': gauge("The primary's index at the last successful replication round."),
+    'consul.rpc.cross-dc': counter('RPCs sent to another datacenter.', 'datacenter'),
+    'hanse.wan.packet.dropped': counter(
+      'WAN gossip packets that could not be sent through the mesh gateways.',
+      'reason',
+    ),
+  },
+  'Proxies and xDS': {
+    'hanse.proxies.connected': gauge(
+      'Sidecars and gateways that get their configuration from this server. `data_plane` is `envoy` or `built-in`.',
+      'datacenter',
+      'data_plane',
+    ),
+    'hanse.proxies.refusals': gauge("xDS resources that this server's Envoys currently reject (NACK).", 'datacenter'),
+    'hanse.xds.refused': counter('xDS updates that an Envoy rejected (NACK).'),
+    'hanse.xds.streams': gauge('Open xDS streams.'),
+  },
+  Certificates: {
+    'hanse.certificate.expiry': gauge(
+      'Seconds until a certificate expires. Leaf certificates have no `key_id`.',
+      'datacenter',
+      'kind',
+      'name',
+      'key_id',
+    ),
+    'consul.mesh.active-root-ca.expiry': gauge('Seconds until the active root CA certificate expires.', 'datacenter'),
+    'consul.mesh.active-signing-ca.expiry': gauge(
+      "Seconds until the signing CA certificate expires: a secondary's intermediate, or the primary's root.",
+      'datacenter',
+    ),
+    'consul.agent.tls.cert.expiry': gauge("Seconds until this server's TLS certificate expires.", 'datacenter'),
+  },
+  'Leadership and storage': {
+    'consul.server.isLeader': gauge('1 if this server is the leader, otherwise 0.'),
+    'consul.raft.state.leader': counter('Times that this server became the leader.'),
+    'consul.autopilot.healthy': gauge('1 if all servers are healthy, otherwise 0.'),
+    'consul.autopilot.failure_tolerance': gauge('Number of servers that can fail without an outage.'),
+    'consul.raft.apply': counter(
+      'Writes committed to the store. Also recorded on a single server, which does not use Raft.',
+    ),
+    'consul.raft.commitTime': timeTo('commit a write to the store'),
+    'hanse.state.conflict': counter('Write attempts that conflicted with a concurrent write.'),
+    'hanse.state.busy': counter('Writes rejected because too many writes were in progress.'),
+    'hanse.state.stream_lost': counter("Times that the store's change stream ended and the server reloaded its state."),
+    'hanse.store.batch': summary('Number of transactions in each commit.'),
+    'hanse.store.busy': counter('Transactions rejected because the commit queue was full.'),
+    'hanse.store.failed': counter(
+      'Failed store operations, for example because the disk is full or etcd is unavailable.',
+    ),
+    'hanse.store.replaced': counter("Times that the store's whole contents were replaced, as in a snapshot restore."),
+    'hanse.store.stale_ms': gauge('Milliseconds that this server last needed to catch up with etcd.'),
+    'hanse.snapshot.restored': counter('Snapshots restored through this server.'),
+  },
+  'Catalog size': {
+    'consul.state.nodes': gauge('Nodes in the catalog.', 'datacenter'),
+    'consul.state.services': gauge('Distinct service names in the catalog.', 'datacenter'),
+    'consul.state.service_instances': gauge('Service instances in the catalog.', 'datacenter'),
+    'consul.state.billable_service_instances': gauge(
+      'Service instances other than proxies, gateways and the servers.',
+      'datacenter',
+    ),
+    'consul.state.connect_instances': gauge(
+      'Instances of sidecars, gateways and mesh-native services.',
+      'datacenter',
+      'kind',
+    ),
+    'consul.state.config_entries': gauge('Config entries.', 'datacenter', 'kind'),
+    'consul.state.kv_entries': gauge('Keys in the key/value store.', 'datacenter'),
+  },
+  'HTTP, DNS and gRPC': {
+    'consul.api.http': summary(
+      'Time to serve an HTTP request. `path` is the route with `_` for `/`, such as `v1_kv_`.',
+      'method',
+      'path',
+    ),
+    'hanse.http.connections_refused': counter('HTTP connections that the server refused.', 'reason'),
+    'consul.dns.domain_query': timeTo('answer a DNS query'),
+    'hanse.dns.malformed': counter('DNS messages that could not be parsed.'),
+    'hanse.dns.recursors_failed': counter('Forwarded DNS queries that no recursor answered.'),
+    'hanse.dns.connections_closed': counter('DNS connections over TCP that were closed at the connection limit.'),
+    'hanse.grpc.calls': counter('gRPC calls received.'),
+    'hanse.grpc.connections_refused': counter('gRPC connections that the server refused.', 'reason'),
+  },
+  RPC: {
+    'consul.rpc.request': counter('RPCs received from other agents.'),
+    'consul.rpc.query': counter("Read queries evaluated. Responses from the HTTP API's caches are not counted."),
+    'consul.rpc.queries_blocking': gauge('Blocking queries that are waiting for a change.'),
+    'hanse.endpoints.waits_ended': counter(
+      'Blocking queries evicted at the limit on waiting requests (`TOO_MANY_WAITERS`).',
+    ),
+    'hanse.rpc.pool.dialled': counter('RPC connections opened to other servers.'),
+    'hanse.rpc.pool.dial_failed': counter('Failed attempts to open an RPC connection.'),
+    'hanse.rpc.pool.calls_refused': counter(
+      'Outgoing RPCs rejected because all connections to the target were at their call limit.',
+    ),
+    'hanse.server_port.accepted': counter('Connections accepted on the server RPC port.', 'protocol'),
+    'hanse.server_port.refused': counter('Connections refused on the server RPC port.', 'reason'),
+    'hanse.server_port.memory_full': counter(
+      'Incoming RPCs evicted at the memory limit for requests (`REQUEST_MEMORY_FULL`).',
+    ),
+  },
+  'Operation latency': {
+    'consul.catalog.register': timeTo('register a node, service or check'),
+    'consul.catalog.deregister': timeTo('deregister a node, service or check'),
+    'consul.config_entry.apply': timeTo('write a config entry'),
+    'consul.config_entry.delete': timeTo('delete a config entry'),
+    'consul.intention.apply': timeTo('write or delete an intention'),
+    'consul.kvs.apply': timeTo('write or delete a key'),
+    'consul.txn.apply': timeTo('run a transaction that writes'),
+    'consul.txn.read': timeTo('run a read-only transaction'),
+    'consul.session.apply': timeTo('create or destroy a session'),
+    'consul.session.renew': timeTo('renew a session'),
+    'consul.prepared-query.apply': timeTo('write or delete a prepared query'),
+    'consul.prepared-query.execute': timeTo('execute a prepared query'),
+    'consul.prepared-query.execute_remote': timeTo('execute a prepared query for another datacenter'),
+    'consul.prepared-query.explain': timeTo('explain a prepared query'),
+    'consul.acl.login': timeTo('log in with an auth method'),
+    'consul.acl.logout': timeTo('log out'),
+    'consul.acl.token.upsert': timeTo('write a token'),
+    'consul.acl.token.clone': timeTo('clone a token'),
+    'consul.acl.token.delete': timeTo('delete a token'),
+    'consul.acl.policy.upsert': timeTo('write a policy'),
+    'consul.acl.policy.delete': timeTo('delete a policy'),
+    'consul.acl.role.upsert': timeTo('write a role'),
+    'consul.acl.role.delete': timeTo('delete a role'),
+    'consul.acl.authmethod.upsert': timeTo('write an auth method'),
+    'consul.acl.authmethod.delete': timeTo('delete an auth method'),
+    'consul.acl.bindingrule.upsert': timeTo('write a binding rule'),
+    'consul.acl.bindingrule.delete': timeTo('delete a binding rule'),
+  },
+  Gossip: {
+    'consul.members.servers': gauge('Alive servers in the LAN gossip pool.', 'datacenter'),
+    'consul.members.clients': gauge('Alive client agents in the LAN gossip pool.', 'datacenter'),
+    'consul.serf.member.join': counter('Members that joined a gossip pool.'),
+    'consul.serf.member.left': counter('Members that left gracefully.'),
+    'consul.serf.member.failed': counter('Members that failed.'),
+    'consul.serf.member.update': counter("Changes to a member's tags."),
+    'consul.serf.events': counter('User events received.'),
+    'consul.serf.queries': counter('Gossip queries received, such as keyring operations.'),
+    'consul.memberlist.msg.suspect': counter('Times that a member was suspected of having failed.'),
+    'consul.memberlist.msg.dead': counter('Times that a member was declared dead.'),
+    'hanse.gossip.dropped': counter('Gossip messages that could not be read.'),
+    'hanse.gossip.mismatch': counter(
+      'Configuration mismatches with another member, each counted at most once a minute.',
+    ),
+    'hanse.gossip.unroutable': counter('Gossip packets dropped because there was no route to the member.'),
+    'hanse.gossip.streams_refused': counter('Incoming gossip streams that the server refused.'),
+    'hanse.agent.events_unreadable': counter('User events that could not be decoded.'),
+  },
+  Process: {
+    'consul.version': gauge(
+      'Always 1. `version` is the Consul version that Hanse reports to clients.',
+      'version',
+      'pre_release',
+    ),
+    'consul.runtime.alloc_bytes': gauge('Bytes of memory that the runtime has allocated.'),
+    'consul.runtime.sys_bytes': gauge('Resident memory of the process, in bytes.'),
+    'consul.runtime.total_gc_pause_ns': gauge('Total garbage collection pause time since the start, in nanoseconds.'),
+    'consul.runtime.total_gc_runs': gauge('Garbage collections since the start.'),
+  },
+}
+
+/** Metrics that the built-in proxies record in their own processes. */
+export const UNEXPORTED: MetricTable = {
+  'hanse.sidecar.inbound': counter('Inbound connections that the sidecar allowed.'),
+  'hanse.sidecar.outbound': counter('Connections from the application to an upstream.', 'upstream'),
+  'hanse.sidecar.refused': counter('Connections that the sidecar refused.', 'why'),
+  'hanse.gateway.connections': counter('Connections that the mesh gateway forwarded.', 'route'),
+  'hanse.gateway.failures': counter('Connections for which the mesh gateway reached no endpoint.', 'route'),
+  'hanse.gateway.refused': counter('Connections that the mesh gateway refused.', 'reason'),
+}

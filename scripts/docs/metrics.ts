@@ -1,0 +1,87 @@
+/**
+ * Generates docs/reference/metrics.md. The names come from the source code, the descriptions from metric-table.ts.
+ */
+import { Metrics } from '#base'
+import { prometheusText } from '../../src/api/routes/metrics.ts'
+import { METRIC_SECTIONS, type Metric, type MetricType, UNEXPORTED } from './metric-table.ts'
+import { code, differences, page, type Reference, sources, table } from './reference.ts'
+
+/** A string with a metric's name, with the registry method and the labels if they are in the same call. */
+const NAME =
+  /(?:\b(count|gauge|sample|samplesOf)\()?['`]((?:consul|hanse)\.(?:[\w.-]|\$\{[^}]+\})+)['`](?:,[^{};']*?, \{([^{}]*)\},?\s*\))?/g
+/** Strings of the same form that name Envoy's stats tags, the CRDs' API group and an Envoy filter. */
+const NOT_METRICS = /^consul\.(?:(?:source|destination|upstream|hashicorp)\.|TYPE$)|^hanse\.request_readings$/
+const TYPES: Readonly<Record<string, MetricType>> = {
+  count: 'counter',
+  gauge: 'gauge',
+  sample: 'summary',
+  samplesOf: 'summary',
+}
+
+/** A metric's name in the source code. The type and labels are known only where the registry is called directly. */
+export interface MetricUse {
+  readonly name: string
+  readonly type: MetricType | undefined
+  readonly labels: readonly string[] | undefined
+}
+
+/** Finds the metrics that a source file records. A variable in a name becomes `TYPE`. */
+export function metricsIn(source: string): readonly MetricUse[] {
+  const uses = [...source.replaceAll(/^\s*(?:\/?\*|\/\/).*$/gm, '').matchAll(NAME)].map(
+    ([, method = '', name = '', labels]) => ({
+      name: name.replaceAll(/\$\{[^}]+\}/g, 'TYPE'),
+      type: TYPES[method],
+      labels: method === '' ? undefined : labels?.match(/(?<=(?:^|,)\s*)\w+/g)?.sort(),
+    }),
+  )
+  return uses.filter(({ name }) => !NOT_METRICS.test(name))
+}
+
+/** Compares the names, types and labels in the code with their descriptions. */
+export function metricProblems(uses: readonly MetricUse[], described: Readonly<Record<string, Metric>>): string[] {
+  const mismatches = uses.flatMap(({ name, type, labels }) => {
+    const metric = described[name]
+    if (metric === undefined) return []
+    return [
+      ...(type === undefined || type === metric[0] ? [] : [`${name} is a ${type}, not a ${metric[0]}`]),
+      ...(labels === undefined ? [] : differences(labels, metric[1]).map((problem) => `${name}: label ${problem}`)),
+    ]
+  })
+  const names = uses.map(({ name }) => name)
+  return [...differences(names, Object.keys(described)), ...mismatches]
+}
+
+/** Takes the name from the server's own formatter. */
+function prometheusName(name: string): string {
+  const metrics = new Metrics()
+  metrics.gauge(name, 0)
+  return /^# TYPE (\S+)/m.exec(prometheusText(metrics))?.[1] ?? ''
+}
+
+export function metricReference(): Reference {
+  const cells = ([type, labels, meaning]: Metric) => [type, labels.map(code).join(', '), meaning]
+  const text = page('Metrics', 'metric-table.ts', [
+    `Each server serves its metrics at \`/v1/agent/metrics\`, as JSON or in the Prometheus format. To set up scraping, statsd or the Grafana dashboard, see
+[Metrics](../operating/troubleshooting.md#metrics). Request metrics for your services come from [Envoy](../operating/envoy.md#metrics-and-traces).`,
+    `- Names that start with \`consul.\` are the same as in Consul. Names that start with \`hanse.\` exist only in Hanse.
+- A series appears when it is first recorded, so a counter is absent, not 0, until its first event.
+- Counters accumulate from the server's start. Their Prometheus names have no \`_total\` suffix.
+- A summary (\`Samples\` in JSON) has \`_sum\` and \`_count\` series, and the quantiles 0.5, 0.9 and 0.99 of its last 128 values. Durations are in
+  milliseconds unless noted otherwise.`,
+    ...Object.entries(METRIC_SECTIONS).flatMap(([title, metrics]) => [
+      `## ${title}`,
+      table(
+        ['Metric', 'Prometheus name', 'Type', 'Labels', 'Meaning'],
+        Object.entries(metrics).map(([name, metric]) => [code(name), code(prometheusName(name)), ...cells(metric)]),
+      ),
+    ]),
+    '## Built-in proxies',
+    'The built-in sidecar and mesh gateway count the following events, but have no metrics endpoint. Run Envoy if you need proxy metrics.',
+    table(
+      ['Metric', 'Type', 'Labels', 'Meaning'],
+      Object.entries(UNEXPORTED).map(([name, metric]) => [code(name), ...cells(metric)]),
+    ),
+  ])
+  const uses = [...sources('src').values()].flatMap(metricsIn)
+  return { text, problems: metricProblems(uses, Object.assign({}, ...Object.values(METRIC_SECTIONS), UNEXPORTED)) }
+}

@@ -1,0 +1,15 @@
+/**
+ * The generated reference pages under docs/reference, by path.
+ */
+import { annotationReference } from './annotations.ts'
+import { customResourceReference } from './custom-resources.ts'
+import { routeReference } from './http-routes.ts'
+import { metricReference } from './metrics.ts'
+import type { Reference } from './reference.ts'
+
+export const REFERENCES: Readonly<Record<string, () => Reference | Promise<Reference>>> = {
+  'docs/reference/annotations.md': annotationReference,
+  'docs/reference/custom-resources.md': customResourceReference,
+  'docs/reference/http-routes.md': routeReference,
+  'docs/reference/metrics.md': metricReference,
+}
