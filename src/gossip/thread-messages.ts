@@ -1,5 +1,5 @@
 /**
- * What the main thread and the gossip thread say to each other.
+ * The messages exchanged between the main thread and the gossip thread.
  */
 import { type ErrorFacts, HanseError, type LogFields, type LogLevel, messageOf } from '#base'
 import type { JoinResult, KeyringResult, Member, PoolName, PoolOptions, QueryOptions, QueryResult } from './api.ts'
@@ -7,7 +7,7 @@ import type { CoreEvent } from './pool/effects.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import type { KeyOperation } from './serf/key-queries.ts'
 
-/** Handed to the thread when it starts; never through arguments or the environment, as it holds keys. */
+/** Passed to the thread as `workerData`. It contains keys, so it must never go through arguments or the environment. */
 export interface ThreadOptions {
   readonly nodeName: string
   readonly datacenter: string
@@ -20,7 +20,7 @@ export interface ThreadOptions {
   readonly rejoinAfterLeave: boolean
 }
 
-/** What the main thread can ask of a pool; PoolReplies has the answer to each. */
+/** A request from the main thread to a pool. PoolReplies has the reply types. */
 export type PoolRequest =
   | { readonly op: 'join'; readonly addresses: readonly string[]; readonly ignoreOld: boolean }
   | { readonly op: 'leave' }
@@ -38,7 +38,7 @@ export type PoolRequest =
     }
   | { readonly op: 'stats' }
 
-/** Answers by operation; those that only succeed or fail answer null. */
+/** Reply types by operation; null for operations without a result. */
 export interface PoolReplies {
   readonly join: JoinResult
   readonly leave: null
@@ -50,12 +50,12 @@ export interface PoolReplies {
   readonly keys: KeyringResult
   readonly stats: Readonly<Record<string, string>>
 }
-/** The answer to a request, which names the request's operation. */
+/** A reply, tagged with the request's operation. */
 export type PoolReply = {
   [Op in keyof PoolReplies]: { readonly op: Op; readonly value: PoolReplies[Op] }
 }[keyof PoolReplies]
 
-/** Bytes of WAN streams that gateways carry, both ways, by stream number. */
+/** Data of WAN streams tunneled through gateways, in either direction, by stream ID. */
 export type GatewayStreamMessage =
   | { readonly kind: 'streamData'; readonly stream: number; readonly bytes: Uint8Array }
   | { readonly kind: 'streamEnd'; readonly stream: number }
@@ -64,12 +64,12 @@ export type GatewayStreamMessage =
 export type ToThread =
   | { readonly kind: 'request'; readonly id: number; readonly pool: PoolName; readonly request: PoolRequest }
   | { readonly kind: 'wanPacket'; readonly bytes: Uint8Array }
-  /** A WAN stream came in on the TLS port. */
+  /** An inbound WAN stream has arrived on the TLS port. */
   | { readonly kind: 'streamOpen'; readonly stream: number }
   | GatewayStreamMessage
   | { readonly kind: 'shutdown' }
 
-/** What is known of a pool only after its sockets are open. */
+/** Properties of a pool that are only known once its sockets are bound. */
 export interface PoolFacts {
   readonly localName: string
   readonly bindAddress: string
@@ -115,7 +115,7 @@ export interface ErrorMessage {
   readonly facts: ErrorFacts
 }
 
-/** Turns an error into plain data, because its class would not survive the way between threads. */
+/** Converts an error to plain data, because structured cloning loses its class. */
 export function toErrorMessage(thrown: unknown): ErrorMessage {
   if (!(thrown instanceof HanseError)) return { code: 'INTERNAL', status: 500, message: messageOf(thrown), facts: {} }
   const { code, status, message, hint, facts } = thrown
@@ -127,12 +127,12 @@ export function fromErrorMessage({ code, status, message, hint, facts }: ErrorMe
   return new HanseError(code, row, facts)
 }
 
-/** A copy that owns its memory: a slice of a pooled buffer would be cloned with the whole pool. */
+/** Copies bytes into their own buffer. Posting a slice of a pooled buffer would clone the whole pool. */
 export function ownBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
 }
 
-/** Sees bytes from another thread, which arrive as a Uint8Array, as a Buffer without copying them. */
+/** Wraps a Uint8Array from another thread in a Buffer without copying. */
 export function toBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

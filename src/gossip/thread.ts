@@ -1,5 +1,6 @@
 /**
- * The gossip thread: sockets and state machines of both pools, so that a probe is answered while the main thread is busy.
+ * The gossip worker thread, which runs the sockets and state machines of both pools so that probes are acked even while
+ * the main thread is busy.
  */
 
 import { flushCompileCache } from 'node:module'
@@ -39,7 +40,7 @@ import { duplicateDatacenterServers } from './wan/duplicate-datacenter.ts'
 import { GatewayStream } from './wan/gateway-stream.ts'
 import { splitWanName } from './wan/wan-route.ts'
 
-/** How often the main thread is told what was counted and where nodes are: each time wakes it up. */
+/** How often counters and coordinates are sent to the main thread. They are batched, because each message wakes it. */
 const FIGURES_INTERVAL_MS = 5_000
 const NAMESAKE_INTERVAL_MS = 10_000
 const DUPLICATE_REPORT_EVERY = 6
@@ -52,11 +53,11 @@ class GossipThread {
   readonly #gatewayStreams = new Map<number, GatewayStream>()
   readonly #counts = new Map<string, number>()
   readonly #coordinates: Readonly<Record<PoolName, Map<string, Coordinate>>> = { lan: new Map(), wan: new Map() }
-  /** Keyring files are written one after the other. */
+  /** Serializes the writes of keyring files. */
   #saving: Promise<void> = Promise.resolve()
-  /** How many checks in a row have found each server of a second datacenter with our name. */
+  /** The number of consecutive checks that found each server of another datacenter with this one's name. */
   #duplicates = new Map<string, number>()
-  // Even numbers are streams that we dial, odd ones those that the main thread accepted.
+  // Outbound streams have even IDs; inbound streams, accepted by the main thread, have odd IDs.
   #nextStream = 2
 
   constructor(options: ThreadOptions, port: MessagePort) {
@@ -86,7 +87,7 @@ class GossipThread {
     const { datacenter, nodeId, dataDir, disableKeyringFile } = this.#options
     const membersPath = dataDir && join(dataDir, 'serf', `${name === 'lan' ? 'local' : 'remote'}.snapshot`)
     const keyringPath = disableKeyringFile || !dataDir ? undefined : keyringPathIn(dataDir, name)
-    const onError = (thrown: unknown) => this.#log(name, 'cannot write gossip files', thrown)
+    const onError = (thrown: unknown) => this.#log(name, 'failed to write gossip files', thrown)
     const { keyring, knownMembers } = await this.#openFiles(name, keyringPath, membersPath, onError)
     const earlier = new Map(knownMembers?.state.alive)
     earlier.delete(localName)
@@ -152,7 +153,7 @@ class GossipThread {
       const keyring = await loadKeyring(keyringPath, keyrings[name])
       if (keyringPath && keyrings[name]?.some((key) => !keyring?.has(key))) {
         const message =
-          'the gossip key in "encrypt" is not used, because the data directory has others. To change to it: hanse keyring -install KEY, then hanse keyring -use KEY. After a rotation, set "encrypt" to the key in use'
+          'the gossip key in "encrypt" is ignored, because the data directory has a keyring without it. To switch to it: hanse keyring -install KEY, then hanse keyring -use KEY. After a rotation, set "encrypt" to the key in use'
         this.#post({ kind: 'log', pool: name, level: 'warn', message, fields: { keyring: keyringPath } })
       }
       const dependencies = { clock: systemClock, onError }
@@ -236,7 +237,10 @@ class GossipThread {
     }
   }
 
-  /** Reports servers of a second datacenter with our name, at the second check and then once a minute: LAN gossip may lag. */
+  /**
+   * Reports servers of another datacenter with this one's name: on the second check, since LAN gossip may lag, and then
+   * once a minute.
+   */
   #findNamesakes(): void {
     const wan = this.#pools.get('wan')?.core.members() ?? []
     const lan = this.#pools.get('lan')?.core.members() ?? []
@@ -244,7 +248,7 @@ class GossipThread {
     this.#duplicates = new Map(found.map(({ name }) => [name, (this.#duplicates.get(name) ?? 0) + 1]))
     for (const { name, address, port } of found) {
       if ((this.#duplicates.get(name) ?? 0) % DUPLICATE_REPORT_EVERY !== 2) continue
-      const detail = `Server '${name}' is in the WAN pool and not in our LAN pool: two datacenters have the same name`
+      const detail = `Server '${name}' is in the WAN pool but not in this datacenter's LAN pool: two datacenters have the same name`
       const at = formatHostPort(address, port)
       const event = { type: 'mismatch', kind: 'datacenter-name', node: name, address: at, detail } as const
       this.#post({ kind: 'event', pool: 'wan', event })
@@ -288,6 +292,7 @@ if (parentPort) {
   const thread = new GossipThread(workerData as ThreadOptions, parentPort)
   parentPort.on('message', (message: ToThread) => thread.receive(message))
   void thread.start()
-  // As the agent does: so that the next server, which may start while we run, need not compile this thread's code.
+  // Flush now, as the agent does, so that another server that starts while this one runs need not compile this thread's
+  // code.
   flushCompileCache()
 }

@@ -1,8 +1,8 @@
 /**
- * The core of one gossip pool as a value that takes inputs and returns effects.
+ * The I/O-free core of one gossip pool: a state machine that takes inputs and returns effects.
  *
- * No socket, clock, disk or chance of its own: pool.ts drives it in production, simulations drive hundreds of them.
- * Requests (join, leave, queries) answer through a callback, within this step or a later one.
+ * It has no sockets, clock, disk or randomness of its own. pool.ts drives it in production, and simulations drive
+ * hundreds of them. Requests (join, leave, queries) complete through a callback, in the same step or a later one.
  *
  * Source: docs/protocol/gossip.md §8, §11.
  */
@@ -22,9 +22,9 @@ import type { Destination, Effect, Input } from './effects.ts'
 import { clockLine, type KnownMembers, LEAVE_LINE } from './known-members.ts'
 import { CoreRuntime } from './runtime.ts'
 
-/** How long after a change the clocks are noted in the file of known members, with all changes until then. */
+/** Debounce for writing the Lamport clocks to the known members file. */
 const CLOCK_RECORD_DELAY_MS = 500
-/** How often the queues' lengths are checked. */
+/** How often the broadcast queues are pruned. */
 const QUEUE_CHECK_INTERVAL_MS = 30_000
 const MIN_QUEUE_DEPTH = 4096
 
@@ -32,7 +32,7 @@ export interface PoolCoreOptions extends SerfOptions {
   readonly tags: Readonly<Record<string, string>>
 }
 
-/** All decisions of one pool: SWIM, Serf and the requests of this node. */
+/** The protocol logic of one pool: SWIM, Serf and this node's requests. */
 export class PoolCore {
   readonly #runtime: CoreRuntime
   readonly #serf: Serf
@@ -71,17 +71,17 @@ export class PoolCore {
     every(QUEUE_CHECK_INTERVAL_MS, () => this.#pruneQueues())
   }
 
-  /** When `step` with a tick is due next, in the time that steps are given. */
+  /** When the next tick is due, on the clock that is passed to `step`. */
   nextDueMs(): number {
     return this.#runtime.deadlines.nextMs()
   }
 
-  /** Handles one input. Bytes from outside never throw: bad ones are counted and dropped. */
+  /** Handles one input. Invalid network data never throws; it is counted and dropped. */
   step(input: Input, nowMs: number): readonly Effect[] {
     return this.act(nowMs, () => this.#handle(input))
   }
 
-  /** Runs a request at a given time and returns the effects. What the request throws goes through. */
+  /** Runs a request at a given time and returns the effects. Exceptions from the request propagate. */
   act(nowMs: number, request: (core: this) => void): readonly Effect[] {
     this.#runtime.nowMs = nowMs
     this.#runtime.deadlines.runDue(nowMs)
@@ -133,14 +133,14 @@ export class PoolCore {
     })
   }
 
-  /** Drops and counts what cannot be read. Errors that are not about bytes go through: they are mistakes of ours. */
+  /** Drops and counts invalid messages. Other errors are bugs, and propagate. */
   #tolerant(address: string, task: () => void): void {
     try {
       task()
     } catch (thrown) {
       if (!(thrown instanceof HanseError)) throw thrown
       this.#runtime.count('hanse.gossip.dropped')
-      this.#runtime.log('debug', 'dropped gossip that cannot be read', { from: address, error: messageOf(thrown) })
+      this.#runtime.log('debug', 'dropped an invalid gossip message', { from: address, error: messageOf(thrown) })
     }
   }
 
@@ -152,8 +152,8 @@ export class PoolCore {
   // Requests.
 
   /**
-   * Push/pulls with each address in turn, and tells all that we are here. Who joins members again later only compares what both
-   * know, of which nobody has to hear.
+   * Runs a push/pull with each address in turn, then broadcasts a join intent. Rejoining existing members only syncs
+   * state, and needs no broadcast.
    */
   join(targets: readonly Destination[], ignoreOld: boolean, done: (result: JoinResult) => void): void {
     if (this.#serf.state !== 'alive') {
@@ -201,7 +201,10 @@ export class PoolCore {
     if (serf.state === 'alive') this.#beginLeave()
   }
 
-  /** First the intent, so that others know it is no failure; then SWIM's own message; then time for both to spread. */
+  /**
+   * Broadcasts the leave intent first, so that peers do not see a failure; then SWIM's leave message; then waits for
+   * both to propagate.
+   */
   #beginLeave(): void {
     const serf = this.#serf
     const { timing, name } = this.#options
@@ -219,7 +222,7 @@ export class PoolCore {
     if (alone) afterIntent()
   }
 
-  /** Runs `task` once: when the returned function is called, or after `ms`; always in a step of its own. */
+  /** Runs `task` once, in its own step: when the returned function is called, or after `ms`. */
   #once(ms: number, task: () => void): () => void {
     let done = false
     const run = () => {
@@ -278,7 +281,7 @@ export class PoolCore {
     return this.#serf.coordinates.coordinate
   }
 
-  /** What `info` shows of a pool. */
+  /** The pool's statistics for `hanse info`. */
   stats(): Record<string, string> {
     const { members, coordinates, context, swim } = this.#serf
     return {
@@ -297,9 +300,9 @@ export class PoolCore {
     }
   }
 
-  // Upkeep.
+  // Periodic maintenance.
 
-  /** Tries one failed member again at times: the more have failed, the likelier. */
+  /** Tries to reconnect to one random failed member. The probability grows with the share of failed members. */
   #reconnect(): void {
     const failed = this.#serf.members.names('failed')
     if (failed.length === 0 || this.#serf.state !== 'alive') return
@@ -315,7 +318,7 @@ export class PoolCore {
 
   #recordClocksSoon(): void {
     const { clock, eventClock, queryClock } = this.#serf.context
-    // No clock goes back, so the sum says whether one has moved.
+    // The clocks are monotonic, so their sum changes whenever any of them does.
     const sum = clock.time + eventClock.time + queryClock.time
     if (sum === this.#clockSum) return
     this.#clockSum = sum

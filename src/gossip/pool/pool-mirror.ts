@@ -1,5 +1,5 @@
 /**
- * A pool as the main thread holds it: the members as they were last reported, and requests to the thread.
+ * The main thread's handle to a pool: a mirror of its members, and requests to the gossip thread.
  */
 import type {
   GossipEvent,
@@ -74,7 +74,7 @@ export class PoolMirror implements GossipPool {
   }
 
   updateCoordinates(entries: readonly (readonly [string, Coordinate])[]): void {
-    // They come later than members go.
+    // A coordinate may arrive after its member has been removed.
     for (const [name, coordinate] of entries) if (this.#members.has(name)) this.#coordinates.set(name, coordinate)
   }
 
@@ -83,13 +83,13 @@ export class PoolMirror implements GossipPool {
     for (const listener of this.#listeners) listener(shown)
   }
 
-  /** Bytes crossed threads as plain arrays; queries get their way to answer. */
+  /** Converts an event from the thread: byte arrays become Buffers, and queries get a `respond` function. */
   #shown(event: CoreEvent): GossipEvent {
     if (event.type === 'user') return { ...event, payload: toBuffer(event.payload) }
     if (event.type !== 'query') return event
     const { type, name, payload, ltime, from, id } = event
     const respond = (answer: Buffer) => {
-      // Too late or too large an answer is the thread's to drop; there is nobody here to tell.
+      // The thread drops late or oversized responses, and there is no caller to report that to.
       this.#call({ op: 'respond', query: id, payload: ownBytes(answer) }).catch(() => {})
     }
     return { type, name, payload: toBuffer(payload), ltime, from, respond }
@@ -102,7 +102,7 @@ export class PoolMirror implements GossipPool {
 
   async #ask<Op extends keyof PoolReplies>(request: PoolRequest & { op: Op }, op: Op): Promise<PoolReplies[Op]> {
     const reply = await this.#call(request)
-    if (!isReplyTo(reply, op)) throw new TypeError(`gossip thread answered ${reply.op} to ${op}`)
+    if (!isReplyTo(reply, op)) throw new TypeError(`gossip thread replied with ${reply.op} to ${op}`)
     return reply.value
   }
 

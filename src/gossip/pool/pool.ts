@@ -1,7 +1,8 @@
 /**
- * Drives one pool: sockets, time, chance and files in; effects out. Runs in the gossip thread.
+ * The driver of one gossip pool: feeds sockets, time, randomness and files into the core, and executes its effects.
+ * Runs in the gossip thread.
  *
- * Everything that decides is in the core; this file carries out what it says.
+ * All protocol logic is in the core.
  */
 import type { Duplex } from 'node:stream'
 import {
@@ -27,15 +28,20 @@ import { PoolCore, type PoolCoreOptions } from './pool-core.ts'
 import { networkErrorText, readMessage } from './stream-io.ts'
 import type { Transport } from './transport.ts'
 
-/** Most streams that others may have open. For one more, the network with the most loses its oldest. */
+/**
+ * Maximum number of inbound streams. When it is exceeded, the oldest stream of the network with the most streams is
+ * evicted.
+ */
 export const MAX_INCOMING_STREAMS = 128
-/** Most bytes held of their incomplete messages. For more, the stream with the most is closed. */
+/**
+ * Maximum number of bytes buffered for incomplete inbound messages. When it is exceeded, the largest stream is closed.
+ */
 export const MAX_INCOMING_BYTES = 64 * 1024 * 1024
 
-/** Members known from before the start that are tried at the same time. */
+/** Number of previously known members that are tried concurrently at startup. */
 const REJOINS_AT_ONCE = 8
 
-/** Most bytes that are read and dropped of a stream whose message was refused before its end. */
+/** Maximum number of bytes drained from a stream whose message was rejected before it was complete. */
 const MAX_UNREAD_REST_BYTES = 1024 * 1024
 
 export interface PoolDependencies {
@@ -43,13 +49,13 @@ export interface PoolDependencies {
   readonly random: Random
   readonly transport: Transport
   readonly knownMembers: KnownMembersFile | undefined
-  /** Absent: every member is reached directly. */
+  /** Absent if every member is reached directly. */
   readonly carrier?: {
     sendPacket(node: string, datacenter: string, bytes: Buffer): void
     dial(node: string, datacenter: string): Duplex
   }
   post(message: FromThread): void
-  /** Comes with every answered probe, for the member and for this node. */
+  /** Called after every acknowledged probe, for both the member and this node. */
   locate(node: string, coordinate: Coordinate): void
   count(metric: string, by: number): void
   saveKeyring(keysBase64: readonly string[]): void
@@ -82,7 +88,7 @@ export class Pool {
     this.core = new PoolCore(options, { random, nowMs: clock.nowMs(), restored: knownMembers?.state })
   }
 
-  /** Lets the core act for the first time. */
+  /** Runs the core's first tick. */
   start(): void {
     this.step({ kind: 'tick' })
   }
@@ -95,7 +101,7 @@ export class Pool {
     this.#run((nowMs) => this.core.act(nowMs, request))
   }
 
-  /** Carries out the core's effects. The thread survives an exception, so the next tick is scheduled even then. */
+  /** Executes the core's effects. The thread survives an exception, so the next tick is scheduled even then. */
   #run(work: (nowMs: number) => readonly Effect[]): void {
     try {
       for (const effect of work(this.#dependencies.clock.nowMs())) this.#carryOut(effect)
@@ -183,7 +189,7 @@ export class Pool {
     this.step({ kind: 'failed', exchange, error, problem: outcome.problem })
   }
 
-  /** Serves a stream that another node opened. */
+  /** Serves an inbound stream. */
   async accept(stream: Duplex, address: string): Promise<void> {
     const id = this.#nextStream++
     const from = networkOf(parseHostPort(address)?.host ?? address)
@@ -218,7 +224,7 @@ export class Pool {
     const stream = this.#streams.get(id)
     if (!stream) return
     stream.on('error', () => {})
-    // Reads on, to notice that the other side has closed, and because it may write all before it reads.
+    // Continue reading, to detect the peer's close, and because the peer may write everything before it reads.
     let leftBytes = MAX_UNREAD_REST_BYTES
     stream.on('data', (chunk: Buffer) => {
       leftBytes -= chunk.length
@@ -229,7 +235,7 @@ export class Pool {
     this.#dependencies.clock.after(this.#tcpTimeoutMs, () => stream.destroy())
   }
 
-  /** Handles a request of the main thread. */
+  /** Handles a request from the main thread. */
   async request(request: PoolRequest): Promise<PoolReply> {
     switch (request.op) {
       case 'join':
@@ -295,7 +301,10 @@ export class Pool {
     return { joined: result.joined, errors: [...errors, ...result.errors] }
   }
 
-  /** Tries the members known from before the start until one answers; several at once, as some may be silent. */
+  /**
+   * Rejoins through previously known members until one responds. Several are tried concurrently, since some may time
+   * out.
+   */
   async rejoin(alive: ReadonlyMap<string, string>): Promise<void> {
     const left = alive.entries()
     let found = false
@@ -325,7 +334,7 @@ export class Pool {
         kind: 'log',
         pool: this.name,
         level: 'error',
-        message: 'the members that were known are not kept',
+        message: 'failed to save the known members',
         fields,
       })
     }

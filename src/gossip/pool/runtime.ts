@@ -1,5 +1,5 @@
 /**
- * What one step of a pool's core has at hand: the time it was given, chance, deadlines, and the outbox for its effects.
+ * The environment of a step of a pool's core: the current time, randomness, timers, and the outbox for effects.
  */
 import { type Deadline, Deadlines, type LogFields, type LogLevel, type Random } from '#base'
 import type { Effect } from './effects.ts'
@@ -19,7 +19,7 @@ export class CoreRuntime {
     this.#outbox.push(effect)
   }
 
-  /** The effects since the last call. */
+  /** Returns and clears the effects emitted since the last call. */
   drain(): readonly Effect[] {
     const effects = this.#outbox
     this.#outbox = []
@@ -30,7 +30,7 @@ export class CoreRuntime {
     return this.deadlines.schedule(this.nowMs + delayMs, task)
   }
 
-  /** Repeats after a random stagger below the interval, so that nodes started together do not act together. */
+  /** Runs a task periodically, with initial jitter so that nodes that start together do not act in lockstep. */
   repeat(intervalMs: () => number, task: () => void): void {
     const next = () => {
       this.after(intervalMs(), next)

@@ -1,18 +1,18 @@
 /**
- * Runs stream exchanges over any Duplex, a socket or a stream that gateways carry: write, read one message, close.
+ * Reads gossip stream messages from any Duplex, whether a TCP socket or a stream tunneled through mesh gateways.
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, codeOf, messageOf } from '#base'
 import type { PacketLayers } from '../wire/packet.ts'
 import { type StreamMessage, type StreamProblem, StreamReader } from '../wire/stream.ts'
 
-/** Why an exchange failed; `problem` is set when the reason is the encryption of the two sides. */
+/** Why an exchange failed. `problem` is set for an encryption mismatch. */
 export interface StreamFailure {
   readonly error: string
   readonly problem?: StreamProblem
 }
 
-/** How an exchange ended: with the message of the other side, or without one. */
+/** The result of an exchange: the peer's message or a failure. */
 export type StreamOutcome = { readonly message: StreamMessage } | StreamFailure
 
 const DIAL_ERRORS: Readonly<Record<string, string>> = {
@@ -23,15 +23,15 @@ const DIAL_ERRORS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'i/o timeout',
 }
 
-/** The text of a network error as Consul's users know it. */
+/** Formats a network error the way Consul does. */
 export function networkErrorText(thrown: unknown): string {
   return DIAL_ERRORS[codeOf(thrown) ?? ''] ?? messageOf(thrown)
 }
 
 /**
- * Reads one message from a stream; never rejects. The stream stays open.
+ * Reads one message from a stream and leaves the stream open. Never rejects.
  *
- * @param writer - which side's bytes these are
+ * @param writer - which side of the exchange wrote these bytes
  */
 export function readMessage(
   stream: Duplex,
@@ -40,7 +40,7 @@ export function readMessage(
     writer: 'initiator' | 'responder'
     timeoutMs: number
     clock: Clock
-    /** Told how many bytes of an incomplete message are held. */
+    /** Called with the number of bytes buffered for an incomplete message. */
     onBuffered?: (bytes: number) => void
   },
 ): Promise<StreamOutcome> {

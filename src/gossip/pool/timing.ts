@@ -1,15 +1,15 @@
 /**
- * How often gossip probes, gossips and synchronises, and for how long it waits: the three profiles and what Consul changes.
+ * Gossip intervals and timeouts: memberlist's three profiles, with Consul's adjustments.
  *
  * Every value can be overridden (`gossip_lan`, `gossip_wan`, tests).
  *
  * Source: docs/protocol/gossip.md §7.
  */
 
-/** The profiles of memberlist: for one network, for connections between datacenters, and for one machine. */
+/** The memberlist profiles: for a single network, for links between datacenters, and for a single host. */
 export type TimingProfile = 'lan' | 'wan' | 'local'
 
-/** All intervals, timeouts and factors of a pool. */
+/** A pool's intervals, timeouts and multipliers. */
 export interface GossipTiming {
   readonly tcpTimeoutMs: number
   readonly indirectChecks: number
@@ -23,17 +23,17 @@ export interface GossipTiming {
   readonly gossipNodes: number
   readonly gossipToTheDeadMs: number
   readonly awarenessMaxMultiplier: number
-  /** A dead node's name may be taken over at another address after this; 0: never. */
+  /** Time after which a dead node's name can be reclaimed from another address; 0 means never. */
   readonly deadNodeReclaimMs: number
-  /** Longest wait until a goodbye has been sent often enough. */
+  /** Maximum wait for a leave broadcast to finish its retransmissions. */
   readonly leaveBroadcastMs: number
-  /** Wait after the goodbye, so that it spreads before we are gone. */
+  /** Delay after the leave broadcast, so that it propagates before shutdown. */
   readonly leavePropagateDelayMs: number
   readonly reconnectIntervalMs: number
   readonly reconnectTimeoutMs: number
   readonly tombstoneTimeoutMs: number
   readonly reapIntervalMs: number
-  /** A join or leave about a node we do not know yet is kept for this long. */
+  /** How long a join or leave intent for an unknown node is buffered. */
   readonly recentIntentMs: number
 }
 
@@ -64,7 +64,7 @@ export const TIMING: Readonly<Record<TimingProfile, GossipTiming>> = {
     gossipNodes: 3,
     gossipToTheDeadMs: 30_000,
   },
-  // Consul gossips to 3 nodes in the WAN too, where the library's own WAN profile says 4.
+  // Consul gossips to 3 nodes in the WAN too, although memberlist's WAN profile uses 4.
   wan: {
     ...COMMON,
     tcpTimeoutMs: 30_000,
@@ -102,13 +102,13 @@ export function gossipTiming(profile: TimingProfile, overrides: Partial<GossipTi
 
 const PUSH_PULL_SCALE_FROM = 32
 
-/** Push/pull gets rarer as the pool grows: once more per doubling above 32 nodes. */
+/** Multiplier for the push/pull interval, which grows by one for each doubling of the pool above 32 nodes. */
 export function pushPullScale(nodes: number): number {
   if (nodes <= PUSH_PULL_SCALE_FROM) return 1
   return Math.ceil(Math.log2(nodes) - Math.log2(PUSH_PULL_SCALE_FROM)) + 1
 }
 
-/** How often a broadcast is sent before it is dropped from the queue. */
+/** How many times a broadcast is sent before it is dropped from the queue. */
 export function retransmitLimit(mult: number, nodes: number): number {
   return mult * Math.ceil(Math.log10(nodes + 1))
 }

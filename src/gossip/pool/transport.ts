@@ -1,16 +1,16 @@
 /**
- * The sockets of a pool: UDP and TCP on the same port.
+ * A pool's sockets: UDP and TCP on the same port.
  *
- * A datagram that cannot be sent is lost, as any datagram may be. Streams are handed over as they come.
+ * Send errors are ignored like any other packet loss. Inbound streams are passed to the handler as they arrive.
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { connect, createServer, isIPv4, isIPv6, type Server, type Socket } from 'node:net'
 import { codeOf, formatHostPort, type InNetworks, messageOf } from '#base'
 import { gossipError } from '../errors.ts'
 
-/** Kernel buffer for datagrams that wait while we are busy. */
+/** Kernel receive buffer, which holds packets while the thread is busy. */
 const RECEIVE_BUFFER_BYTES = 2 * 1024 * 1024
-/** Tries to find a port that is free for both protocols, when any may be taken. */
+/** Attempts to find an ephemeral port that is free for both UDP and TCP. */
 const MAX_PORT_TRIES = 20
 const V4_MAPPED = '::ffff:'
 
@@ -23,7 +23,7 @@ export interface TransportOptions {
   readonly pool: string
   readonly bindAddress: string
   readonly bindPort: number
-  /** The networks that anything is taken from; absent: all. */
+  /** The networks from which traffic is accepted; all if absent. */
   readonly allowed?: InNetworks | undefined
 }
 
@@ -38,7 +38,7 @@ export class Transport {
     this.#udp = udp
     this.#tcp = tcp
     this.port = udp.address().port
-    // ECONNREFUSED of an earlier send surfaces here; the probe that missed its answer notices.
+    // ECONNREFUSED from an earlier send surfaces here. The probe handles it as a missing ack.
     udp.on('error', () => {})
     udp.on('message', (bytes, from) => {
       if (allowed?.(from.address) !== false) handlers.datagram(bytes, withoutMapping(from.address), from.port)
@@ -76,7 +76,7 @@ export class Transport {
     this.#udp.send(bytes, port, address, () => {})
   }
 
-  /** A connected socket; the caller bounds the time by destroying it. */
+  /** Opens a TCP connection. The caller enforces the timeout by destroying the socket. */
   dial(address: string, port: number): Socket {
     const socket = connect({ host: address, port })
     this.#keep(socket)
@@ -98,7 +98,7 @@ export class Transport {
   }
 }
 
-/** An IPv4 peer as a socket for both families shows it, without the prefix. */
+/** Strips the prefix from an IPv4-mapped address, as reported by a dual-stack socket. */
 function withoutMapping(address: string): string {
   return address.startsWith(V4_MAPPED) ? address.slice(V4_MAPPED.length) : address
 }
@@ -125,7 +125,7 @@ function bindUdp({ bindAddress }: TransportOptions, port: number): Promise<UdpSo
     const socket = createSocket({
       type,
       recvBufferSize: RECEIVE_BUFFER_BYTES,
-      // Addresses here are IP addresses already: no look-up, no wait.
+      // Destinations are always IP addresses, so skip the asynchronous DNS lookup.
       lookup: (host, _options, callback) => {
         const mapped = type === 'udp6' && isIPv4(host) ? `${V4_MAPPED}${host}` : host
         callback(null, mapped, type === 'udp6' ? 6 : 4)

@@ -1,14 +1,14 @@
 /**
- * Vivaldi network coordinates: where this node stands in a space whose distances are round-trip times.
+ * Vivaldi network coordinates, whose distances estimate round-trip times between nodes.
  *
- * Every acknowledged probe carries the other's coordinate; together with the measured time it pulls or pushes ours.
- * Pure: times come in as arguments, chance as a Random. All times here are seconds, as they travel on the wire.
+ * Every probe ack carries the peer's coordinate, which adjusts the local one together with the measured RTT. No I/O:
+ * times and randomness are passed in. All times here are in seconds, as on the wire.
  *
  * Source: Dabek et al., "Vivaldi"; Ledlie et al., "Network coordinates in the wild"; docs/protocol/gossip.md §13.
  */
 import type { Random } from '#base'
 
-/** A place in the space of round-trip times, in seconds. Field names are those of the wire. */
+/** A network coordinate, in seconds. The field names match the wire format. */
 export interface Coordinate {
   readonly Vec: readonly number[]
   readonly Error: number
@@ -27,15 +27,15 @@ const GRAVITY_RHO = 150
 const RTT_MAX_S = 10
 const RTT_MIN_S = 1e-6
 const ZERO_DISTANCE = 1e-6
-/** Peers whose latency samples are kept; the oldest is forgotten beyond it. */
+/** Maximum number of peers with latency samples; the least recently updated is evicted. */
 const MAX_LATENCY_PEERS = 10_000
 
-/** Where every node begins. */
+/** The initial coordinate of every node. */
 export function originCoordinate(): Coordinate {
   return { Vec: Array<number>(DIMENSIONS).fill(0), Error: ERROR_MAX, Adjustment: 0, Height: HEIGHT_MIN }
 }
 
-/** Checks what a peer sent: the right number of dimensions, and no infinite or missing number. */
+/** Validates a peer's coordinate: it must have the right number of dimensions, and only finite numbers. */
 export function isValidCoordinate(c: Coordinate): boolean {
   return (
     c.Vec.length === DIMENSIONS &&
@@ -57,7 +57,7 @@ export function coordinateDistanceS(a: Coordinate, b: Coordinate): number {
   return adjusted > 0 ? adjusted : raw
 }
 
-/** A vector of length 1 from `b` to `a`, and how far they were apart; any direction when they coincide. */
+/** The unit vector from `b` to `a` and their distance; a random direction if they coincide. */
 function unitVector(a: readonly number[], b: readonly number[], random: Random): { unit: number[]; apart: number } {
   const direct = difference(a, b)
   const apart = magnitude(direct)
@@ -76,7 +76,7 @@ function withForce(c: Coordinate, force: number, other: Coordinate, random: Rand
   return { ...c, Vec, Height }
 }
 
-/** Our coordinate and what it was learnt from. */
+/** Maintains this node's coordinate and its latency samples. */
 export class CoordinateClient {
   resets = 0
   #current = originCoordinate()
@@ -93,16 +93,16 @@ export class CoordinateClient {
     return this.#current
   }
 
-  /** Forgets the latency samples of a node that is gone. */
+  /** Discards the latency samples of a removed node. */
   forget(node: string): void {
     this.#latencies.delete(node)
   }
 
   /**
-   * Moves our coordinate by one observation.
+   * Updates the coordinate from one observation.
    *
    * @param rttS - measured round-trip time in seconds
-   * @returns false when the observation was refused
+   * @returns false if the observation was rejected
    */
   update(node: string, other: Coordinate, rttS: number): boolean {
     if (!isValidCoordinate(other) || !(rttS >= 0 && rttS <= RTT_MAX_S)) return false

@@ -1,5 +1,5 @@
 /**
- * Keyring changes over gossip: every member is asked to install, use, remove or list keys and says how it went.
+ * Keyring operations over Serf queries: every member installs, uses, removes or lists keys and reports the result.
  *
  * Source: docs/protocol/gossip.md §12.
  */
@@ -9,7 +9,7 @@ import type { Keyring, KeyringChange } from '../wire/keyring.ts'
 import type { QueryAnswer } from './queries.ts'
 import { encodeSerf, KeyRequest, KeyResponse, SERF_MESSAGE } from './serf-messages.ts'
 
-/** The keyring operations by the names that Serf's internal queries have for them. */
+/** The keyring operations, named as in Serf's internal queries. */
 export type KeyOperation = 'install-key' | 'use-key' | 'remove-key' | 'list-keys'
 
 const TEXT_NO_KEYRING = 'No keyring to modify (encryption not enabled)'
@@ -30,7 +30,7 @@ function change(keyring: Keyring, operation: KeyOperation, key: Buffer): Keyring
   return keyring.remove(key)
 }
 
-/** The list of keys, cut until the answer fits, primary first. */
+/** Encodes the key list, primary key first, truncated until the response fits. */
 function listAnswer(keyring: Keyring | undefined, fits: (answer: Buffer) => boolean): Buffer {
   if (!keyring) return encodeAnswer({ Result: false, Message: TEXT_EMPTY_KEYRING, Keys: null, PrimaryKey: '' })
   const keys = keyring.keys.map((key) => key.base64)
@@ -45,9 +45,9 @@ function listAnswer(keyring: Keyring | undefined, fits: (answer: Buffer) => bool
 }
 
 /**
- * Answers a key query and changes the ring.
+ * Applies a key query to the keyring and returns the encoded response.
  *
- * @param onChange - called when the ring has changed, so that it is written to disk
+ * @param onChange - called when the keyring has changed, so that it can be saved
  */
 export function answerKeyQuery(
   operation: KeyOperation,
@@ -88,7 +88,7 @@ export function summarizeKeyAnswers(answers: readonly QueryAnswer[], numNodes: n
   for (const { from, payload } of answers) {
     const answer = readAnswer(payload)
     if (!answer) {
-      messages[from] = 'Failed to decode the answer'
+      messages[from] = 'Failed to decode the response'
       continue
     }
     if (answer.Result) succeeded++

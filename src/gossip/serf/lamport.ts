@@ -1,10 +1,10 @@
 /**
- * Lamport clock: orders intents, events and queries without a common time.
+ * Lamport clock, which orders intents, events and queries without synchronized time.
  *
  * Source: Lamport, "Time, Clocks and the Ordering of Events" (1978); docs/protocol/gossip.md §11.
  */
 
-/** One clock; it begins at 1 and never goes back. */
+/** A monotonic Lamport clock that starts at 1. */
 export class LamportClock {
   #time = 1
 
@@ -12,12 +12,12 @@ export class LamportClock {
     return this.#time
   }
 
-  /** Ticks and returns the time before the tick. */
+  /** Increments the clock and returns its previous value. */
   increment(): number {
     return this.#time++
   }
 
-  /** Learns of an event elsewhere: the clock moves behind it. */
+  /** Advances the clock past a time observed from another node. */
   witness(time: number): void {
     if (time >= this.#time && time < Number.MAX_SAFE_INTEGER) this.#time = time + 1
   }

@@ -1,6 +1,6 @@
 /**
- * Serf's members: what SWIM saw (joined, gone) combined with what nodes announced (join and leave intents), so that
- * leaving can be told from failing. Also removes members that are gone for long.
+ * Serf's member table. It combines SWIM's membership events with join and leave intents to distinguish a graceful leave
+ * from a failure, and reaps members that have been gone for long.
  *
  * Source: docs/protocol/gossip.md §11.
  */
@@ -21,9 +21,9 @@ interface SerfMember {
   versions: Buffer
   status: MemberStatus
   statusLTime: number
-  /** Monotonic, when it left or failed. */
+  /** When it left or failed, on the monotonic clock. */
   goneMs: number
-  /** Monotonic, since when it is leaving. */
+  /** When it started leaving, on the monotonic clock. */
   leavingMs: number
 }
 
@@ -33,19 +33,19 @@ interface BufferedIntent {
   readonly atMs: number
 }
 
-/** Most intents about nodes we do not know yet. */
+/** Maximum number of buffered intents for unknown nodes. */
 export const MAX_BUFFERED_INTENTS = 4096
 /** More than twice as long as a leave takes. */
 export const MAX_LEAVING_MS = 30_000
-/** A tag with a Go duration: how long this member may be gone before it is reaped. */
+/** Tag with a Go duration that overrides how long this member may be gone before it is reaped. */
 const RECONNECT_TIMEOUT_TAG = 'rc_tm'
 
 export class MemberTable {
   readonly #context: SerfContext
   readonly #members = new Map<string, SerfMember>()
-  /** Those that have left or failed: few, while what is done regularly for them must not look at all members. */
+  /** Index of left and failed members, so that periodic tasks do not scan all members. */
   readonly #gone = new Set<SerfMember>()
-  /** Node ID in lower case → the member that showed it last. */
+  /** Maps a lower-case node ID to the member that last advertised it. */
   readonly #byId = new Map<string, string>()
   readonly #intents = new Map<string, BufferedIntent>()
   readonly #changed = new Set<string>()
@@ -101,7 +101,7 @@ export class MemberTable {
     return times
   }
 
-  /** Names whose record changed since the last call, and those that are no members any more. */
+  /** Returns the members that have changed or been removed since the last call. */
   drainChanges(): { changed: Member[]; removed: string[] } | undefined {
     if (this.#changed.size === 0) return undefined
     const changed: Member[] = []
@@ -168,8 +168,9 @@ export class MemberTable {
   }
 
   /**
-   * A member has answered a probe. If it is leaving for longer than that takes, the intent was of an earlier life: one that came
-   * late, with a time that its return did not exceed. No message would ever take that back.
+   * Handles a probe ack. A member that has been leaving for longer than a leave takes is reset to alive: its intent was
+   * a delayed one from before a restart, with a Lamport time that the rejoin did not exceed, and no message would ever
+   * undo it.
    */
   nodeAnswered(node: NodeRecord): void {
     const member = this.#members.get(node.name)
@@ -186,7 +187,7 @@ export class MemberTable {
     this.#announce('member-update', member)
   }
 
-  /** @returns whether it was news that others should hear too */
+  /** @returns whether the intent is new and should be rebroadcast */
   leaveIntent(message: SerfLeave): boolean {
     const { clock, name, runtime } = this.#context
     clock.witness(message.LTime)
@@ -223,7 +224,7 @@ export class MemberTable {
     })
   }
 
-  /** @returns whether it was news that others should hear too */
+  /** @returns whether the intent is new and should be rebroadcast */
   joinIntent(message: SerfJoin): boolean {
     this.#context.clock.witness(message.LTime)
     const member = this.#members.get(message.Node)
@@ -245,7 +246,7 @@ export class MemberTable {
     return true
   }
 
-  /** Tells everyone that we are here to stay. */
+  /** Broadcasts a join intent for this node. */
   broadcastJoin(): void {
     const { clock, name, intents } = this.#context
     const message = { LTime: clock.time, Node: name }
@@ -255,8 +256,9 @@ export class MemberTable {
   }
 
   /**
-   * Announces that a node leaves: ourselves or, by force-leave, another. Live members are told directly, too: one that misses the
-   * intent takes our end for a failure, and one that misses a prune keeps the member for good.
+   * Broadcasts a leave intent for this node or, on force-leave, for another. It is also sent directly to all live
+   * members: one that misses the intent would see a failure, and one that misses a prune would retain the member
+   * indefinitely.
    */
   broadcastLeave(node: string, prune: boolean, onSent?: () => void): void {
     const { clock, intents, swim } = this.#context
@@ -267,7 +269,7 @@ export class MemberTable {
     swim.sender.sendToAll(frameUserMessage(message))
   }
 
-  /** Removes members that are gone for longer than they may, and intents that nobody claimed. */
+  /** Removes members that have been gone longer than their timeout, and expired buffered intents. */
   reap(): void {
     const { runtime, timing, name } = this.#context
     for (const member of this.#gone) {
@@ -294,7 +296,7 @@ export class MemberTable {
     this.#context.runtime.emit({ kind: 'event', event: { type, members: [toMember(member)] } })
   }
 
-  /** A member as a conflict answer carries it. */
+  /** Returns a member in the format of a conflict query response. */
   record(name: string): SerfMemberRecord | undefined {
     const member = this.get(name)
     if (!member) return undefined

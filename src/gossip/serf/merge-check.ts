@@ -1,8 +1,8 @@
 /**
- * Who may be in a pool: LAN members belong to our datacenter, have node IDs of their own and, where they say so, a CA in
- * common with us; WAN members are servers.
+ * Pool admission rules. LAN members must be in this datacenter, have unique node IDs and, if they advertise CAs, share
+ * one with this node. WAN members must be servers.
  *
- * Checked on every alive message and before a join's push/pull is merged. Pure.
+ * Checked on every alive message and before a join's push/pull is merged. No I/O.
  *
  * Source: docs/protocol/gossip.md §15.
  */
@@ -18,7 +18,7 @@ export interface CheckedNode {
 export interface Refusal {
   readonly kind: MismatchKind
   readonly node: CheckedNode
-  /** Text that the joining side is shown. */
+  /** The error shown to the joining node. */
   readonly reason: string
 }
 
@@ -27,17 +27,17 @@ export interface PoolIdentity {
   readonly localName: string
   readonly datacenter: string
   readonly nodeId: string
-  /** The CAs that we trust, as the tag says it; undefined: we trust any. */
+  /** The trusted CAs in tag format; undefined accepts any. */
   readonly authorities?: string | undefined
 }
 
-/** Tag with the CAs that a server trusts, by their keys, separated by commas. Others ignore it. */
+/** Tag with the comma-separated key hashes of a server's trusted CAs. Consul ignores it. */
 export const AUTHORITIES_TAG = 'ca'
 
 const INTEGER = /^[+-]?\d+$/
 const OPTIONAL_INTEGERS = /^(expect|wan_join_port|raft_vsn|ft_.*|sl_.*)$/
 
-/** Whether tags are those of a server. */
+/** Whether the tags identify a server. */
 export function isServer(tags: Readonly<Record<string, string>>): boolean {
   if (tags['role'] !== 'consul') return false
   if (!INTEGER.test(tags['port'] ?? '') || !INTEGER.test(tags['vsn'] ?? '')) return false
@@ -48,7 +48,7 @@ export function isServer(tags: Readonly<Record<string, string>>): boolean {
   return grpcPorts.length === 0 || grpcPorts.some((tag) => Number(tags[tag]) > 0)
 }
 
-/** Whether two tags have a CA in common; an absent one matches all. */
+/** Whether two CA tags have a CA in common. An absent tag matches all. */
 function shareAuthority(a: string | undefined, b: string | undefined): boolean {
   if (a === undefined || b === undefined) return true
   const known = new Set(a.split(','))
@@ -59,9 +59,9 @@ const sameId = (a: string | undefined, b: string | undefined): boolean =>
   a !== undefined && a !== '' && a.toLowerCase() === b?.toLowerCase()
 
 /**
- * The first reason against taking these nodes into the pool; undefined when there is none.
+ * Returns the first reason to reject these nodes from the pool, if any.
  *
- * @param known - finds a member of another name that has this node ID already
+ * @param known - finds a member with a different name that already has this node ID
  */
 export function refusal(
   us: PoolIdentity,

@@ -1,8 +1,8 @@
 /**
- * Queries: a question that gossip spreads to all members, answered straight to the asker.
+ * Serf queries: a request is gossiped to all members, which respond directly to the originator.
  *
- * Answers may be copied through other members (relay) where packets get lost. Questions with names that begin with
- * `_serf_` are the library's own (key-queries.ts answers those).
+ * Responses can be relayed through other members to tolerate packet loss. Queries whose names start with `_serf_` are
+ * internal (see key-queries.ts).
  *
  * Source: docs/protocol/gossip.md §10, §11.
  */
@@ -26,18 +26,18 @@ import {
   tagFilter,
 } from './serf-messages.ts'
 
-/** Longest encoded query, and longest encoded answer. */
+/** Maximum encoded size of a query and of a response. */
 export const MAX_QUERY_BYTES = 1024
 export const MAX_QUERY_RESPONSE_BYTES = 1024
-/** Lamport times whose queries are remembered. */
+/** Number of recent Lamport times whose queries are remembered for deduplication. */
 export const QUERY_BUFFER_SLOTS = 512
-/** Most queries remembered for one Lamport time. */
+/** Maximum number of queries remembered per Lamport time. */
 export const MAX_QUERIES_PER_SLOT = 256
-/** Most queries of ours that wait for answers, and most of others' that wait for ours. */
+/** Maximum number of pending queries, in each direction. */
 export const MAX_OPEN_QUERIES = 1024
 export const MAX_RELAY_FACTOR = 5
 const QUERY_TIMEOUT_MULT = 16
-/** Since which memberlist protocol (`max`) a member passes relayed answers on. */
+/** The lowest maximum memberlist protocol version with which a member can relay responses. */
 const RELAY_VERSION = 5
 const INTERNAL_PREFIX = '_serf_'
 const NO_BYTES = Buffer.alloc(0)
@@ -66,7 +66,7 @@ interface Incoming {
 
 export interface QueriesDependencies {
   tags(): Readonly<Record<string, string>>
-  /** The answer to one of the library's own questions; undefined: none. */
+  /** Handles an internal query; undefined means no response. */
   answerInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined
 }
 
@@ -84,16 +84,16 @@ export class Queries {
     this.#dependencies = dependencies
   }
 
-  /** Time that answers have, by the size of the pool. */
+  /** The default query timeout, which scales with the pool size. */
   defaultTimeoutMs(): number {
     const { timing, swim } = this.#context
     return timing.gossipIntervalMs * QUERY_TIMEOUT_MULT * Math.ceil(Math.log10(swim.context.nodes.liveCount() + 1))
   }
 
   /**
-   * Asks everyone.
+   * Broadcasts a query.
    *
-   * @param enough - ends the wait early when so many have answered
+   * @param enough - stop waiting once this many members have responded
    * @throws HanseError GOSSIP_QUERY_TOO_LARGE
    */
   ask(
@@ -144,7 +144,7 @@ export class Queries {
     }
   }
 
-  /** @returns whether it was news that others should hear too */
+  /** @returns whether the query is new and should be rebroadcast */
   receive(message: SerfQuery): boolean {
     const { queryClock, name, runtime } = this.#context
     queryClock.witness(message.LTime)
@@ -189,7 +189,7 @@ export class Queries {
     runtime.emit({ kind: 'event', event: { type: 'query', name, payload, ltime, from, id } })
   }
 
-  /** Answers a query that was delivered as an event; too late or twice does nothing. */
+  /** Responds to a query that was delivered as an event. Late and duplicate responses are ignored. */
   respond(id: number, payload: Buffer): void {
     const incoming = this.#incoming.get(id)
     if (!incoming) return
@@ -236,14 +236,14 @@ export class Queries {
     this.#context.swim.sender.send(to, Buffer.concat([Buffer.from([MESSAGE.user]), serfMessage]), { crc })
   }
 
-  /** Passes another member's answer on. */
+  /** Relays another member's response. */
   relayed(body: Buffer): void {
     const { header, inner } = splitRelay(body)
     const address = bytesToIp(header.DestAddr.IP ?? NO_BYTES)
     if (address !== undefined) this.#sendUser({ name: header.DestName, address, port: header.DestAddr.Port }, inner)
   }
 
-  /** An answer to a query of ours. */
+  /** Handles a response to a local query. */
   response(message: SerfQueryResponse): void {
     const asked = this.#asked.get(`${message.LTime}/${message.ID}`)
     if (!asked) return
@@ -251,7 +251,7 @@ export class Queries {
     else if (!asked.responses.has(message.From)) {
       asked.responses.set(message.From, Buffer.from(message.Payload ?? NO_BYTES))
     }
-    // In a step of its own: our own answer arrives while the question is still being asked.
+    // Finish in a later step, because the local response arrives while the query is still being sent.
     if (asked.responses.size >= asked.enough) this.#context.runtime.after(0, asked.finish)
   }
 }

@@ -1,5 +1,5 @@
 /**
- * What the parts of the Serf layer share: clocks, broadcast queues, the SWIM below.
+ * State shared by the components of the Serf layer: Lamport clocks, broadcast queues and the underlying SWIM.
  */
 import type { PoolName } from '../api.ts'
 import type { CoreRuntime } from '../pool/runtime.ts'
@@ -8,7 +8,7 @@ import type { BroadcastQueue } from '../swim/broadcast-queue.ts'
 import type { Swim } from '../swim/swim.ts'
 import type { LamportClock } from './lamport.ts'
 
-/** This node's own state in the pool; it does not come back from `left`. */
+/** This node's own state in the pool; `left` is final. */
 export type SerfState = 'alive' | 'leaving' | 'left'
 
 export interface SerfContext {

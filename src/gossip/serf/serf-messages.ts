@@ -1,5 +1,5 @@
 /**
- * Serf messages, as they travel inside memberlist user messages and push/pulls: a type byte and a msgpack map.
+ * Serf's wire messages, carried in memberlist user messages and push/pulls: a type byte followed by a msgpack map.
  *
  * Source: docs/protocol/gossip.md §10, §12, §13.
  */
@@ -39,13 +39,13 @@ export const SERF_MESSAGE = {
   relay: 9,
 } as const
 
-/** Announces that a node leaves, or that an operator removes it; with `Prune` it is forgotten at once. */
+/** A leave intent, from the node itself or from a force-leave. With `Prune` the node is reaped immediately. */
 export const SerfLeave = struct('messageLeave', { LTime: uint, Node: string, Prune: bool })
-/** Announces that a node has joined, which overrides an older leave. */
+/** A join intent, which overrides an older leave. */
 export const SerfJoin = struct('messageJoin', { LTime: uint, Node: string })
-/** Carries a user event; `CC` says whether events of one name may be coalesced. */
+/** A user event. `CC` allows coalescing events with the same name. */
 export const SerfUserEvent = struct('messageUserEvent', { LTime: uint, Name: string, Payload: bytes, CC: bool })
-/** Carries a query to all members, with the address to which they send their answers. */
+/** A query, with the address that members respond to. */
 export const SerfQuery = struct('messageQuery', {
   LTime: uint,
   ID: uint,
@@ -59,7 +59,7 @@ export const SerfQuery = struct('messageQuery', {
   Name: string,
   Payload: bytes,
 })
-/** Answers a query, or only confirms it, as `Flags` say. */
+/** A query response or, depending on `Flags`, an acknowledgement. */
 export const SerfQueryResponse = struct('messageQueryResponse', {
   LTime: uint,
   ID: uint,
@@ -69,7 +69,9 @@ export const SerfQueryResponse = struct('messageQueryResponse', {
 })
 const BufferedEvent = struct('userEvent', { Name: string, Payload: bytes })
 const EventSlot = struct('userEvents', { LTime: uint, Events: list(BufferedEvent) })
-/** Serf's part of a push/pull: its clocks, the members' Lamport times, who has left, and recent events. */
+/**
+ * Serf's state in a push/pull: its clocks, the members' Lamport times, the members that have left, and recent events.
+ */
 export const SerfPushPull = struct('messagePushPull', {
   LTime: uint,
   StatusLTimes: map(uint),
@@ -79,7 +81,7 @@ export const SerfPushPull = struct('messagePushPull', {
   QueryLTime: uint,
 })
 export const KeyRequest = struct('keyRequest', { Key: bytes })
-/** One member's answer to a keyring operation. */
+/** One member's response to a keyring operation. */
 export const KeyResponse = struct('nodeKeyResponse', {
   Result: bool,
   Message: string,
@@ -87,9 +89,9 @@ export const KeyResponse = struct('nodeKeyResponse', {
   PrimaryKey: string,
 })
 const RelayAddress = struct('UDPAddr', { IP: bytes, Port: port, Zone: string })
-/** Goes before a message that another member is to pass on, and says to whom. */
+/** The header of a relayed message, with its final destination. */
 export const RelayHeader = struct('relayHeader', { DestAddr: RelayAddress, DestName: string })
-/** A member as the answer to Serf's conflict query describes it. */
+/** A member, as encoded in the response to Serf's conflict query. */
 export const SerfMemberRecord = struct('Member', {
   Name: string,
   Addr: bytes,
@@ -121,21 +123,21 @@ export type SerfMemberRecord = Infer<typeof SerfMemberRecord>
 export const QUERY_FLAG_ACK = 1
 export const QUERY_FLAG_NO_BROADCAST = 2
 
-/** Writes a message of Serf: its type byte, then the body. */
+/** Encodes a Serf message: the type byte, then the body. */
 export function encodeSerf<T>(type: number, schema: Kind<T>, value: T): Buffer {
   return Buffer.concat([Buffer.from([type]), encode(schema, value)])
 }
 
-/** Longest encoded tags. */
+/** Maximum size of the encoded tags. */
 export const MAX_META_BYTES = 512
 const TAGS_MAGIC = 255
 
-/** Writes a node's tags as they stand in `Meta` of its alive messages. */
+/** Encodes a node's tags for the `Meta` field of its alive messages. */
 export function encodeTags(tags: Readonly<Record<string, string>>): Buffer {
   return encodeSerf(TAGS_MAGIC, Tags, tags)
 }
 
-/** Reads a node's tags. Very old peers send only a role, and what cannot be read counts as no tags. */
+/** Decodes a node's tags. Very old peers send only a role, and invalid data is treated as no tags. */
 export function decodeTags(meta: Buffer): Readonly<Record<string, string>> {
   if (meta[0] !== TAGS_MAGIC) return { role: meta.toString('utf8') }
   try {
@@ -147,7 +149,7 @@ export function decodeTags(meta: Buffer): Readonly<Record<string, string>> {
 
 const tagsByMeta = new WeakMap<Buffer, Readonly<Record<string, string>>>()
 
-/** Reads a node's tags, which are the same object for the same meta: nodes repeat theirs in every message about them. */
+/** Memoized decodeTags(), since every message about a node repeats its meta. Equal meta gives the same object. */
 export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
   const known = tagsByMeta.get(meta)
   if (known) return known
@@ -157,7 +159,7 @@ export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
   return tags
 }
 
-/** The inner message of a relay begins where its header ends. */
+/** Splits a relay message into its header and the inner message. */
 export function splitRelay(body: Buffer): { header: RelayHeader; inner: Buffer } {
   const reader = new MsgpackReader(body)
   const header = RelayHeader.read(reader, 0)
@@ -166,12 +168,12 @@ export function splitRelay(body: Buffer): { header: RelayHeader; inner: Buffer }
 
 const PING_VERSION = 1
 
-/** What an ack carries: our coordinate. */
+/** Encodes an ack payload, which carries this node's coordinate. */
 export function encodeAckPayload(coordinate: Coordinate): Buffer {
   return encodeSerf(PING_VERSION, WireCoordinate, coordinate)
 }
 
-/** Reads the coordinate in the payload of an ack; undefined when there is none, or one of another version. */
+/** Decodes the coordinate in an ack payload; undefined if it is missing or has another version. */
 export function decodeAckPayload(payload: Buffer): Coordinate | undefined {
   if (payload[0] !== PING_VERSION) return undefined
   const coordinate = decode(WireCoordinate, payload.subarray(1))
@@ -181,20 +183,20 @@ export function decodeAckPayload(payload: Buffer): Coordinate | undefined {
 const FILTER_NODE = 0
 const FILTER_TAG = 1
 
-/** Makes the filter of a query that only the named nodes answer. */
+/** Encodes a query filter that matches the named nodes. */
 export function nodeFilter(names: readonly string[]): Buffer {
   return encodeSerf(FILTER_NODE, NodeFilter, names)
 }
 
-/** Makes the filter of a query that only nodes answer whose tag matches the regular expression. */
+/** Encodes a query filter that matches a tag against a regular expression. */
 export function tagFilter(tag: string, expression: string): Buffer {
   return encodeSerf(FILTER_TAG, TagFilter, { Tag: tag, Expr: expression })
 }
 
-/** Steps that the expressions of one query may take together: some two milliseconds. */
+/** Step budget for all regular expressions of one query, about two milliseconds. */
 const MAX_FILTER_STEPS = 100_000
 
-/** Whether a query is meant for a node. Filters that are unknown, or would hold us up, match nobody. */
+/** Whether a query's filters match a node. Unknown filters, and those that exceed the step budget, do not match. */
 export function filtersMatch(
   filters: readonly (Buffer | null)[],
   node: { readonly name: string; readonly tags: Readonly<Record<string, string>> },

@@ -1,8 +1,8 @@
 /**
- * The Serf layer of one pool: it sees SWIM's members come and go, reads what travels in user messages and push/pulls, and
- * decides who may be a member.
+ * The Serf layer of one pool: handles SWIM's membership events, decodes user messages and push/pull state, and decides
+ * which nodes may join.
  *
- * Pure. The parts that know members, events, queries and coordinates are files of their own; this one connects them.
+ * No I/O. Members, events, queries and coordinates each have their own file; this one wires them together.
  *
  * Source: docs/protocol/gossip.md §10, §11, §15.
  */
@@ -45,9 +45,9 @@ const LEFT_STATE = 3
 
 export interface SerfOptions extends SwimOptions {
   readonly identity: PoolIdentity
-  /** False for members of other datacenters that only gateways reach. */
+  /** False for members in other datacenters that are only reachable through gateways. */
   readonly streamPingAllowed: (name: string) => boolean
-  /** The networks that members may be in; absent: all. */
+  /** The networks that members may be in; all if absent. */
   readonly allowed?: InNetworks | undefined
 }
 
@@ -94,7 +94,7 @@ export class Serf implements SwimDelegate {
     this.mismatches = new Mismatches(dependencies.runtime)
   }
 
-  // What SWIM saw.
+  // SWIM membership events.
 
   joined(node: NodeRecord): void {
     this.members.nodeJoined(node)
@@ -112,7 +112,7 @@ export class Serf implements SwimDelegate {
     this.#runtime.emit({ kind: 'record', line: aliveLine(node.name, node.address, node.port) })
   }
 
-  // Who may be a member.
+  // Pool admission.
 
   refuseAlive(claim: NodeClaim): string | undefined {
     const node = checkedNode(claim.name, claim.address, claim.port, claim.meta)
@@ -123,12 +123,15 @@ export class Serf implements SwimDelegate {
     return this.#report(this.#outside(claim, node) ?? this.#refusal([node]))
   }
 
-  /** Asked of single nodes only: a member outside of our networks must not keep us from those that know it. */
+  /**
+   * Applied only to single nodes, not to a whole push/pull: one member outside the allowed networks must not block a
+   * join with peers that know it.
+   */
   #outside({ address }: NodeClaim, node: CheckedNode): Refusal | undefined {
     const { allowed, identity } = this.#options
     if (allowed === undefined || allowed(address)) return undefined
     const setting = `serf_${identity.pool}_allowed_cidrs`
-    const reason = `Member '${node.name}' has address ${address}, which is in no network of ${setting}`
+    const reason = `Member '${node.name}' has address ${address}, which is not in ${setting}`
     return { kind: 'address-not-allowed', node, reason }
   }
 
@@ -150,7 +153,7 @@ export class Serf implements SwimDelegate {
     return reason
   }
 
-  /** Our own past may claim our name for a moment after a restart; another node goes on claiming it. */
+  /** After a restart, stale gossip may claim this node's name briefly. A real conflict continues to claim it. */
   #checkOwnName(node: CheckedNode, incarnation: number): void {
     const me = this.swim.membership.local
     const id = node.tags['id']
@@ -160,8 +163,9 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * The node ID tells a node that was restarted elsewhere from a stranger. Consul waits until the old address has been dead for
-   * 30 s. A node that goes on claiming our name is a stranger in spite of its ID: its data directory is a copy.
+   * Uses the node ID to distinguish a node that restarted at another address from a different node; Consul instead
+   * waits until the old address has been dead for 30 s. A node that repeatedly claims this node's name is a different
+   * one despite its ID: its data directory was copied.
    */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean {
     const id = tagsOf(existing.meta)['id']
@@ -174,13 +178,13 @@ export class Serf implements SwimDelegate {
     this.#reportName(checkedNode(claim.name, claim.address, claim.port, claim.meta), formatHostPort(address, port))
   }
 
-  /** @param holder - "ip:port" of who keeps the name; undefined: ourselves */
+  /** @param holder - "ip:port" of the node that retains the name; undefined for this node */
   #reportName(node: CheckedNode, holder?: string): void {
     const wan = this.context.pool === 'wan'
-    const places = `the one at ${holder ?? 'this address'} keeps the name, the one at ${node.address} is refused`
+    const places = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`
     const detail = wan
-      ? `Another server is called '${node.name}': two datacenters have the same name, or two servers of one datacenter`
-      : `Another node is called '${node.name}': ${places}`
+      ? `Another server is named '${node.name}': either two datacenters or two servers in one datacenter have the same name`
+      : `Another node is named '${node.name}': ${places}`
     const kind = wan ? 'datacenter-name' : 'node-id'
     this.mismatches.report({ kind, node: node.name, address: node.address, detail })
   }
@@ -189,7 +193,7 @@ export class Serf implements SwimDelegate {
     return this.#options.streamPingAllowed(node.name)
   }
 
-  // What travels in user messages.
+  // Serf messages, which are carried in user messages.
 
   userMessage(bytes: Buffer): void {
     const body = bytes.subarray(1)
@@ -251,8 +255,8 @@ export class Serf implements SwimDelegate {
     if (state.QueryLTime > 0) queryClock.witness(state.QueryLTime - 1)
     const left = new Set(state.LeftMembers ?? [])
     const times = state.StatusLTimes ?? {}
-    // Only failed members leave by this list. SWIM decides for live ones: the list may be older than their return, whatever its
-    // Lamport times. Our own name is passed on to be refuted.
+    // This list only moves failed members to left. SWIM decides for live members, because the list may predate their
+    // rejoin regardless of its Lamport times. This node's own name is passed on so that it is refuted.
     for (const Node of left) {
       if (Node !== this.context.name && this.members.statusOf(Node) !== 'failed') continue
       this.members.leaveIntent({ LTime: (times[Node] ?? 0) + 1, Node, Prune: false })
@@ -273,7 +277,7 @@ export class Serf implements SwimDelegate {
     }
     if (name !== 'conflict') return undefined
     const asked = payload.toString('utf8')
-    // Whoever asks about our own name wants to hear from others.
+    // A conflict query about this node's own name is for other nodes to decide.
     if (asked === this.context.name) return undefined
     const record = this.members.record(asked)
     if (!record) return Buffer.from([SERF_MESSAGE.conflictResponse, 0xc0])

@@ -1,7 +1,7 @@
 /**
- * User events: small named messages that reach every member once.
+ * User events: small named messages that are delivered to every member once.
  *
- * The last 512 Lamport times are remembered, to drop repetitions and to tell newcomers what they missed.
+ * The events of the last 512 Lamport times are buffered, for deduplication and for replay to joining nodes.
  *
  * Source: docs/protocol/gossip.md §11.
  */
@@ -9,13 +9,13 @@ import { gossipError } from '../errors.ts'
 import type { SerfContext } from './serf-context.ts'
 import { encodeSerf, SERF_MESSAGE, type SerfPushPull, SerfUserEvent } from './serf-messages.ts'
 
-/** Lamport times that are remembered. */
+/** Number of Lamport times in the buffer. */
 export const EVENT_BUFFER_SLOTS = 512
-/** How long the name and the payload of an event may be together. */
+/** Maximum combined size of an event's name and payload. */
 export const MAX_USER_EVENT_BYTES = 512
-/** Most events kept for one Lamport time; only a flood from one broken peer reaches it. */
+/** Maximum number of events per Lamport time; only a flood from a broken peer reaches it. */
 export const MAX_EVENTS_PER_SLOT = 256
-/** Longest event taken from others, encoded. */
+/** Maximum size of an event accepted from other nodes. */
 const MAX_FOREIGN_EVENT_BYTES = 9 * 1024
 
 interface Slot {
@@ -46,7 +46,7 @@ export class UserEvents {
     this.#context.events.add({ message: encodeSerf(SERF_MESSAGE.userEvent, SerfUserEvent, message) })
   }
 
-  /** @returns whether it was news that others should hear too */
+  /** @returns whether the event is new and should be rebroadcast */
   receive(message: SerfUserEvent): boolean {
     const { eventClock, runtime } = this.#context
     eventClock.witness(message.LTime)
@@ -73,12 +73,12 @@ export class UserEvents {
     return true
   }
 
-  /** The buffer as a push/pull carries it, empty slots included. */
+  /** The buffer in push/pull format, including empty slots. */
   buffered(): SerfPushPull['Events'] {
     return this.#slots.map((slot) => slot ?? null)
   }
 
-  /** Delivers what a newcomer missed. */
+  /** Delivers the events from a push/pull that this node has missed. */
   replay(slots: NonNullable<SerfPushPull['Events']>): void {
     for (const slot of slots) {
       for (const event of slot?.Events ?? []) {

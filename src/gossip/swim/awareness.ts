@@ -1,20 +1,20 @@
 /**
- * Local health: how much a node trusts its own view. A node that is slow itself probes more patiently.
+ * Local health awareness: a node that appears to be slow itself scales up its probe timeouts.
  *
  * Source: Lifeguard, LHA-Probe (arXiv:1707.00788).
  */
 
-/** One node's score, from 0 (healthy) to the multiplier less one. */
+/** A node's health score, from 0 (healthy) to `maxMultiplier` - 1. */
 export class Awareness {
   readonly #max: number
   #score = 0
 
-  /** @param maxMultiplier - timeouts grow at most to this many times their value */
+  /** @param maxMultiplier - the maximum factor by which timeouts are scaled */
   constructor(maxMultiplier: number) {
     this.#max = maxMultiplier
   }
 
-  /** How unhealthy this node seems to itself; 0 is healthy. */
+  /** The current score; 0 is healthy. */
   get score(): number {
     return this.#score
   }

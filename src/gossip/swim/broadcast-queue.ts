@@ -1,18 +1,18 @@
 /**
- * Broadcasts that wait to be piggybacked on packets, each sent a limited number of times.
+ * Queue of broadcasts to piggyback on packets, each retransmitted a limited number of times.
  *
- * Picking order: fewest transmits first; among those the largest message that still fits; then the newest. Whoever joins a
- * large pool has thousands of broadcasts waiting, so there is a list for each number of transmits, with the next one at its
- * end: what a packet takes does not depend on how many wait.
+ * Priority: fewest transmits first, then the largest message that fits, then the newest. A node that joins a large pool
+ * has thousands of queued broadcasts, so there is one sorted list per transmit count, with the next item at its end.
+ * The cost of filling a packet is then independent of the queue length.
  *
  * Source: SWIM (Das et al., 2002) §4.1; docs/protocol/gossip.md §9.
  */
 
 export interface Broadcast {
   readonly message: Buffer
-  /** A newer broadcast of the same name replaces this one. */
+  /** A newer broadcast with the same name invalidates this one. */
   readonly name?: string
-  /** Called once: when it was sent often enough, or dropped. */
+  /** Called once, when the broadcast reaches its transmit limit or is dropped. */
   readonly onDone?: () => void
 }
 
@@ -21,18 +21,18 @@ interface Queued extends Broadcast {
   readonly transmits: number
 }
 
-/** Most broadcasts a queue holds whatever else is asked; the most transmitted ones go first. */
+/** Hard limit on the queue length; the most transmitted broadcasts are evicted first. */
 export const MAX_QUEUED_BROADCASTS = 16_384
 
 export class BroadcastQueue {
-  /** By the number of transmits; each sorted by length, then by age, the newest last. */
+  /** Indexed by transmit count. Each list is sorted by length and then by age, newest last. */
   readonly #lists: Queued[][] = []
   readonly #named = new Map<string, Queued>()
   readonly #onAdded: () => void
   #nextId = 0
   #length = 0
 
-  /** @param onAdded - called for each message that now waits to be sent */
+  /** @param onAdded - called whenever a broadcast is queued */
   constructor(onAdded: () => void = () => {}) {
     this.#onAdded = onAdded
   }
@@ -52,10 +52,10 @@ export class BroadcastQueue {
   }
 
   /**
-   * Takes what fits into `budgetBytes`.
+   * Takes the messages that fit into `budgetBytes`.
    *
-   * @param overheadBytes - added by each message
-   * @param transmitLimit - a message that was taken this often leaves the queue
+   * @param overheadBytes - framing overhead per message
+   * @param transmitLimit - a message is dequeued after this many transmits
    */
   take(
     overheadBytes: number,
@@ -82,7 +82,7 @@ export class BroadcastQueue {
     return picked.map((item) => item.message)
   }
 
-  /** Drops all but `keep`, beginning with those that were sent most. */
+  /** Shrinks the queue to `keep` items, dropping the most transmitted first. */
   prune(keep: number): void {
     for (let transmits = this.#lists.length - 1; this.#length > keep && transmits >= 0; transmits--) {
       const list = this.#lists[transmits]!
@@ -114,7 +114,7 @@ export class BroadcastQueue {
   }
 }
 
-/** Where the messages of a list end that have at most this length, and with exactly this length at most this ID. */
+/** Binary search for the position after the last item whose (length, ID) is at most (`bytes`, `id`). */
 function endOf(list: readonly Queued[], bytes: number, id = Number.POSITIVE_INFINITY): number {
   let low = 0
   let high = list.length

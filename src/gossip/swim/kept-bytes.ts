@@ -1,18 +1,18 @@
 /**
- * Meta and versions as the tables of members keep them: a copy in memory of its own, the same one for equal bytes.
+ * Interns the meta and version bytes stored in the member tables: equal bytes share one separately allocated copy.
  *
- * What was read from a packet is a view of it, and small copies share pages of memory with much that is soon forgotten: either
- * would keep several kilobytes for each member.
+ * A slice of a packet would pin the whole packet, and a small pooled copy would pin its pool slab. Either would retain
+ * several kilobytes per member.
  */
 
-/** How many different bytes are remembered; beyond it everything is forgotten, and equal bytes may be kept twice. */
+/** Maximum number of interned values. When it is reached the table is cleared, so equal bytes may be stored twice. */
 const MAX_REMEMBERED = 16_384
-/** No tags are longer. What others send may be, also those who are refused, and must not stay. */
+/** The maximum size of valid tags. Longer data from peers, including rejected ones, must not be retained. */
 const MAX_REMEMBERED_BYTES = 512
 
 const remembered = new Map<string, Buffer>()
 
-/** The copy that is kept of these bytes. Nobody may change it. */
+/** Returns the interned copy of these bytes, which must not be modified. */
 export function keptBytes(bytes: Uint8Array): Buffer {
   if (bytes.length > MAX_REMEMBERED_BYTES) return copyOf(bytes)
   const key = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')

@@ -1,8 +1,9 @@
 /**
- * SWIM's member states: what alive, suspect and dead messages do to a node, who is believed, and what is passed on.
+ * SWIM's membership state machine: applies alive, suspect and dead messages, and decides which to accept and
+ * rebroadcast.
  *
- * Incarnation numbers order the claims about a node; only the node itself raises its own, to refute. Pure: deadlines are
- * scheduled with the runtime, effects go through the broadcast queue and the delegate.
+ * Incarnation numbers order the claims about a node, and only the node itself increments its own, to refute a claim. No
+ * I/O: timers are scheduled on the runtime, and effects go through the broadcast queue and the delegate.
  *
  * Source: SWIM (Das et al., 2002) §4.2; docs/protocol/gossip.md §8.
  */
@@ -39,7 +40,7 @@ export class Membership {
     return this.#context.nodes.get(this.#context.name)
   }
 
-  /** Announces ourselves: at the start, and again with new meta. */
+  /** Broadcasts this node as alive, at startup and whenever its meta changes. */
   announce(meta: Buffer): void {
     const { name, address, port } = this.#context
     this.#incarnation++
@@ -48,7 +49,7 @@ export class Membership {
     if (me) this.#broadcastAlive(me)
   }
 
-  /** @param isNews - whether others may not know it yet */
+  /** @param isNews - whether to rebroadcast the message */
   alive(message: Alive, isNews = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
     if (address === undefined) return
@@ -64,14 +65,14 @@ export class Membership {
     if (node && isNews) this.#broadcastAlive(node)
   }
 
-  /** @returns the node, where the claim was believed */
+  /** @returns the node if the claim was accepted */
   #alive(claim: NodeClaim, ours: boolean): NodeRecord | undefined {
     const { name, runtime, delegate } = this.#context
     const aboutUs = claim.name === name
     if (this.leaving && aboutUs) return undefined
     if (!validVersions(claim.versions)) return undefined
     const known = this.#context.nodes.get(claim.name)
-    // What was accepted once needs no second look: most alive messages repeat what is known.
+    // Fast path: skip the admission check if nothing has changed, as in most alive messages.
     const isOther = known?.address !== claim.address || !known.meta.equals(claim.meta)
     if (!ours && isOther && delegate.refuseAlive(claim) !== undefined) return undefined
     const node = known ?? this.#addUnknown(claim)
@@ -128,7 +129,7 @@ export class Membership {
     return node
   }
 
-  /** Whether the name may be taken over at another address. */
+  /** Whether the node's name may be reclaimed from another address. */
   #mayMove(node: NodeRecord): boolean {
     const { timing, runtime } = this.#context
     if (node.state === 'left') return true
@@ -151,7 +152,7 @@ export class Membership {
     }
     if (node.state !== 'alive') return
     if (node.name === name) {
-      // Not a warning: others suspect a server that has just started until they can reach it.
+      // Not a warning: peers suspect a newly started server until they can reach it.
       runtime.log('info', 'refuting a suspect message', { from: message.From })
       this.#refute(node, message.Incarnation)
       return
@@ -173,7 +174,7 @@ export class Membership {
     })
   }
 
-  /** @param onSent - called when the news about our own leaving was sent often enough */
+  /** @param onSent - called when this node's own leave has reached its transmit limit */
   dead(message: Dead, onSent?: () => void): void {
     const { nodes, name, queue, runtime, delegate } = this.#context
     const node = nodes.get(message.Node)
@@ -193,9 +194,9 @@ export class Membership {
   }
 
   /**
-   * Entries of a push/pull. A dead one is only suspected: its death may be old news.
+   * Merges the node states of a push/pull. A dead node is only marked as suspect, since that state may be stale.
    *
-   * @param areNews - whether others may not know these nodes yet
+   * @param areNews - whether to rebroadcast alive nodes
    */
   mergeStates(entries: readonly PushNodeState[], areNews: boolean): void {
     for (const entry of entries) {
@@ -207,7 +208,7 @@ export class Membership {
     }
   }
 
-  /** Every node as a push/pull carries it. */
+  /** All node states in push/pull format. */
   states(): PushNodeState[] {
     return this.#context.nodes.all().map((node) => ({
       Name: node.name,
@@ -220,7 +221,7 @@ export class Membership {
     }))
   }
 
-  /** The alive message about a node, as broadcasts carry it. */
+  /** Encodes the alive message for a node. */
   aliveMessage(node: NodeRecord): Buffer {
     return encodeMessage(MESSAGE.alive, Alive, {
       Incarnation: node.incarnation,
@@ -232,7 +233,7 @@ export class Membership {
     })
   }
 
-  /** Tells everyone that we are alive, with a higher incarnation than the claim. */
+  /** Refutes a claim by broadcasting an alive message with a higher incarnation. */
   #refute(me: NodeRecord, accusedIncarnation: number): void {
     this.#incarnation = Math.min(Math.max(this.#incarnation, accusedIncarnation) + 1, MAX_INCARNATION)
     me.incarnation = this.#incarnation

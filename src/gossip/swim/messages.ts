@@ -1,5 +1,6 @@
 /**
- * memberlist messages: a type byte and a msgpack map. Schemas and types only; packet.ts and stream.ts lay them out.
+ * The memberlist wire messages: a type byte followed by a msgpack map. Only schemas and types are here; packet.ts and
+ * stream.ts do the framing.
  *
  * Source: docs/protocol/gossip.md §3, §6.
  */
@@ -24,12 +25,12 @@ export const MESSAGE = {
   label: 244,
 } as const
 
-/** 16 bits, as sockets take it: what is sent to any other number would end the thread. */
+/** Validated as 16 bits, because sending to an out-of-range port would crash the thread. */
 export const port: Kind<number> = {
   ...uint,
   read: (reader, depth) => {
     const value = uint.read(reader, depth)
-    if (value > 0xffff) throw gossipError('GOSSIP_PACKET', { reason: `${value} is no port` })
+    if (value > 0xffff) throw gossipError('GOSSIP_PACKET', { reason: `${value} is not a valid port` })
     return value
   },
 }
@@ -40,9 +41,9 @@ const source = {
   SourceNode: wireOmitEmpty(string),
 }
 
-/** Asks a node whether it is alive; the answer has the same `SeqNo`. */
+/** A direct probe. The ack has the same `SeqNo`. */
 export const Ping = struct('ping', { SeqNo: uint, Node: string, ...source })
-/** Asks another node to ping the target, because the target did not answer us. */
+/** Asks another node to ping a target that did not respond to a direct probe. */
 export const IndirectPing = struct('indirectPing', {
   SeqNo: uint,
   Target: bytes,
@@ -51,15 +52,15 @@ export const IndirectPing = struct('indirectPing', {
   Nack: bool,
   ...source,
 })
-/** Answers a ping. The payload is for the layer above, which sends its network coordinate. */
+/** Acknowledges a ping. Serf uses the payload for its network coordinate. */
 export const AckResp = struct('ackResp', { SeqNo: uint, Payload: bytes })
-/** Says that the target of an indirect ping has not answered, which shows that the node in between is reachable. */
+/** Reports that the target of an indirect ping did not respond, which shows that the intermediary is reachable. */
 export const NackResp = struct('nackResp', { SeqNo: uint })
-/** Says that a node did not answer a probe; it can refute that with a higher incarnation. */
+/** Reports that a node failed a probe. The node can refute it with a higher incarnation. */
 export const Suspect = struct('suspect', { Incarnation: uint, Node: string, From: string })
-/** Says that a node is gone. One that says it of itself has left. */
+/** Reports that a node is dead. If a node reports itself, it has left gracefully. */
 export const Dead = struct('dead', { Incarnation: uint, Node: string, From: string })
-/** Announces a node with its address, its tags (`Meta`) and the protocol versions that it speaks. */
+/** Announces a node with its address, its tags (`Meta`) and its supported protocol versions. */
 export const Alive = struct('alive', {
   Incarnation: uint,
   Node: string,
@@ -71,9 +72,9 @@ export const Alive = struct('alive', {
 export const Compress = struct('compress', { Algo: uint, Buf: bytes })
 export const ErrResp = struct('err', { Error: string })
 export const UserHeader = struct('userMsgHeader', { UserMsgLen: uint })
-/** Goes before the nodes of a push/pull: how many there are, and the length of the Serf state behind them. */
+/** The header of a push/pull: the number of nodes, and the length of the Serf state that follows them. */
 export const PushPullHeader = struct('pushPullHeader', { Nodes: uint, UserStateLen: uint, Join: bool })
-/** One node in a push/pull, as the sender sees it. */
+/** The sender's view of one node in a push/pull. */
 export const PushNodeState = struct('pushNodeState', {
   Name: string,
   Addr: bytes,
@@ -96,10 +97,10 @@ export type PushNodeState = Infer<typeof PushNodeState>
 
 /** `State` of a PushNodeState. */
 export const NODE_STATES = ['alive', 'suspect', 'dead', 'left'] as const
-/** A node's state as SWIM sees it. */
+/** A node's SWIM state. */
 export type NodeState = (typeof NODE_STATES)[number]
 
-/** Writes a message: its type byte, then the body. */
+/** Encodes a message: the type byte, then the body. */
 export function encodeMessage<T>(type: number, schema: Kind<T>, value: T): Buffer {
   const body = encode(schema, value)
   const out = Buffer.allocUnsafe(1 + body.length)
@@ -108,14 +109,17 @@ export function encodeMessage<T>(type: number, schema: Kind<T>, value: T): Buffe
   return out
 }
 
-/** Reads the body of a message, which is what follows its type byte. @throws HanseError MSGPACK_… */
+/**
+ * Decodes a message body, i.e. the bytes after the type byte.
+ * @throws HanseError MSGPACK_…
+ */
 export function decodeMessage<T>(schema: Kind<T>, body: Uint8Array): T {
   return decode(schema, body)
 }
 
 /**
- * The six version bytes of a node: memberlist protocol min, max, current, Serf protocol min, max, current.
- * What Consul and serf agents send.
+ * A node's six version bytes: memberlist protocol min, max and current, then Serf protocol min, max and current. These
+ * are the values that Consul and Serf agents send.
  */
 export const OUR_VERSIONS: Buffer = Buffer.from([1, 5, 2, 2, 5, 4])
 export const VERSION_BYTES = 6

@@ -1,17 +1,17 @@
 /**
- * The nodes that SWIM knows, in the shuffled order in which they are probed, and random picks among them.
+ * SWIM's node table, with the shuffled probe order and random node selection.
  */
 import { type Deadline, type Random, shuffled } from '#base'
 import type { NodeState } from './messages.ts'
 import type { Suspicion } from './suspicion.ts'
 
-/** What SWIM knows about one node; `suspicion` is set while the node is suspect. */
+/** SWIM's record of one node. `suspicion` is set while the node is suspect. */
 export interface NodeRecord {
   readonly name: string
   address: string
   port: number
   meta: Buffer
-  /** Six bytes, see messages.ts; empty until an alive message brought them. */
+  /** Six bytes, see messages.ts; empty until an alive message has been received. */
   versions: Buffer
   incarnation: number
   state: NodeState
@@ -19,10 +19,10 @@ export interface NodeRecord {
   suspicion: { readonly rule: Suspicion; deadline: Deadline } | undefined
 }
 
-/** Most nodes one pool may know; further ones are ignored. */
+/** Maximum number of nodes per pool; further ones are ignored. */
 export const MAX_NODES = 50_000
 
-/** Says whether a node is dead or has left; it stays in the table for a while after that. */
+/** Whether a node is dead or has left. It stays in the table for a while afterwards. */
 export const isGone = (node: NodeRecord): boolean => node.state === 'dead' || node.state === 'left'
 
 export class NodeTable {
@@ -54,7 +54,7 @@ export class NodeTable {
     return count
   }
 
-  /** Adds a node at a random place of the probe order. */
+  /** Adds a node at a random position in the probe order. */
   add(node: NodeRecord): void {
     this.#byName.set(node.name, node)
     const at = this.#random.int(this.#order.length + 1)
@@ -65,7 +65,10 @@ export class NodeTable {
     this.#order[last] = held
   }
 
-  /** Up to `count` different nodes that `accept` takes. Gives up after three draws per node, as a full scan gains little. */
+  /**
+   * Picks up to `count` distinct random nodes that pass `accept`. Gives up after three draws per node, as a full scan
+   * gains little.
+   */
   pick(count: number, accept: (node: NodeRecord) => boolean): NodeRecord[] {
     const picked: NodeRecord[] = []
     const total = this.#order.length
@@ -76,7 +79,10 @@ export class NodeTable {
     return picked
   }
 
-  /** The next node of the walk that `accept` takes; at the end of a round `onWrap` runs, then the order is shuffled. */
+  /**
+   * Returns the next node in the probe order that passes `accept`. After a full round, `onWrap` runs and the order is
+   * reshuffled.
+   */
   nextToProbe(accept: (node: NodeRecord) => boolean, onWrap: () => void): NodeRecord | undefined {
     for (let checked = 0; checked <= this.#order.length; ) {
       if (this.#probeIndex >= this.#order.length) {

@@ -1,5 +1,5 @@
 /**
- * Sends SWIM's datagrams and fills what is left of each with broadcasts.
+ * Sends SWIM packets and piggybacks broadcasts in their remaining space.
  *
  * Source: docs/protocol/gossip.md §2 (who gets a CRC), §9 (budgets).
  */
@@ -21,10 +21,10 @@ import type { SwimContext } from './swim-context.ts'
 
 const USER_HEADER_BYTES = 1
 
-/** Most members that are told something directly, one datagram each; in a larger pool gossip has to spread it. */
+/** Maximum number of members that get a message directly, one packet each. Larger pools rely on gossip for the rest. */
 export const MAX_TOLD_DIRECTLY = 64
 
-/** A user message as it stands in a packet. */
+/** Frames a user message for a packet. */
 export function frameUserMessage(bytes: Uint8Array): Buffer {
   const out = Buffer.allocUnsafe(USER_HEADER_BYTES + bytes.length)
   out[0] = MESSAGE.user
@@ -39,20 +39,20 @@ export class PacketSender {
     this.#context = context
   }
 
-  /** Exactly this message. `crc` only towards nodes whose record we hold. */
+  /** Sends a message without piggybacking. `crc` is only for nodes in the node table. */
   send(to: Destination, message: Buffer, options: { crc: boolean } = { crc: false }): void {
     const { layers, runtime } = this.#context
     runtime.emit({ kind: 'send', to, bytes: sealPacket(message, layers, runtime.random, options) })
   }
 
-  /** A probe or its answer, with broadcasts in the rest of the datagram. */
+  /** Sends a probe or an ack, with broadcasts piggybacked. */
   sendFilled(to: Destination, message: Buffer): void {
     const budget = this.#budgetBytes() - message.length - COMPOUND_PART_BYTES
     const extra = this.#takeBroadcasts(budget, MAX_COMPOUND_PARTS - 1)
     this.send(to, extra.length === 0 ? message : makeCompound([message, ...extra]))
   }
 
-  /** Broadcasts alone. Returns false when there are none to send. */
+  /** Sends a packet with only broadcasts. Returns false if there are none. */
   gossipTo(node: NodeRecord): boolean {
     const messages = this.#takeBroadcasts(this.#budgetBytes(), MAX_COMPOUND_PARTS)
     const [first] = messages
@@ -62,10 +62,10 @@ export class PacketSender {
   }
 
   /**
-   * Exactly this message to every live member, at most MAX_TOLD_DIRECTLY of them.
+   * Sends a message directly to every live member, up to MAX_TOLD_DIRECTLY.
    *
-   * For a node's last message: broadcasts go a few times to random nodes, some of them dead, and a node that has left cannot
-   * repeat one.
+   * Used for a node's final message: a broadcast goes to only a few random nodes, some of them dead, and a node that
+   * has left cannot retransmit it.
    */
   sendToAll(message: Buffer): void {
     const { nodes, name } = this.#context

@@ -1,7 +1,8 @@
 /**
- * The probe loop: one node per interval is pinged, then asked for through others and by a stream, then suspected.
+ * SWIM's failure detector. Each interval it pings one node; without an ack it tries indirect pings and a TCP ping, and
+ * then marks the node as suspect.
  *
- * Also answers pings and pings on behalf of others. Pure: acks arrive as messages, the waits are deadlines.
+ * It also acks pings and relays indirect pings. No I/O: acks arrive as messages, and timeouts are runtime deadlines.
  *
  * Source: SWIM (Das et al., 2002) §3.1; Lifeguard, LHA-Probe (arXiv:1707.00788); docs/protocol/gossip.md §8.
  */
@@ -18,10 +19,10 @@ import type { SwimContext } from './swim-context.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const MAX_SEQ = 0xffff_ffff
-/** Since which memberlist protocol (`max`) a node answers stream pings, and sends nacks. */
+/** The lowest maximum memberlist protocol versions with which a node supports TCP pings and nacks. */
 const STREAM_PING_VERSION = 3
 const NACK_VERSION = 4
-/** Most pings that wait for an answer at once; further indirect pings are ignored. */
+/** Maximum number of pings awaiting an ack; further indirect pings are ignored. */
 export const MAX_WAITING_ACKS = 4096
 
 interface AckHandler {
@@ -39,7 +40,7 @@ interface Probe {
   nacks: number
   streamAnswered: boolean
   over: boolean
-  /** What is done if no answer comes. */
+  /** The timeouts that fire if no ack arrives. */
   deadlines: readonly Deadline[]
 }
 
@@ -127,7 +128,7 @@ export class Prober {
     const rttMs = runtime.nowMs - probe.sentMs
     this.#finish(probe)
     this.#context.awareness.apply(-1)
-    // A later ack came through a helper: its time says nothing about the way to the node.
+    // A later ack came through an indirect ping, so its RTT says nothing about the direct path.
     if (rttMs <= timing.probeTimeoutMs) delegate.pingDone(probe.node, rttMs, payload)
   }
 
@@ -189,7 +190,7 @@ export class Prober {
     this.#waiting.delete(probe.seqNo)
   }
 
-  /** Answers a ping at the address that it names, else at the one that it came from. */
+  /** Acks a ping at the source address in the message, or else at the packet's source address. */
   answerPing(ping: Ping, from: Destination): void {
     const { name, delegate, runtime } = this.#context
     if (ping.Node !== '' && ping.Node !== name) {
@@ -200,7 +201,7 @@ export class Prober {
     this.#sender.sendFilled(replyTo(ping, from), ack)
   }
 
-  /** Pings a node for someone who could not reach it. */
+  /** Handles an indirect ping: pings the target on behalf of the requester. */
   relayPing(request: IndirectPing, from: Destination): void {
     const { timing } = this.#context
     const address = bytesToIp(request.Target ?? NO_BYTES)

@@ -1,5 +1,5 @@
 /**
- * Push/pull: two nodes exchange all they know, at a join and now and then, so that lost gossip does no lasting harm.
+ * Push/pull anti-entropy: two nodes exchange their full state, on join and periodically, which repairs lost gossip.
  *
  * Source: docs/protocol/gossip.md §6.
  */
@@ -11,13 +11,13 @@ import type { Membership } from './membership.ts'
 import { AckResp, encodeMessage, MESSAGE, type PushNodeState, VERSION_BYTES } from './messages.ts'
 import type { SwimContext } from './swim-context.ts'
 
-/** The largest pool whose members a newcomer repeats to each other. */
+/** The largest pool whose members a joining node rebroadcasts. */
 const MAX_REPEATED_NODES = 128
 
-/** Whether a push/pull is a join, for which both sides check who may be in the pool. */
+/** Options of a push/pull. On a join, both sides run the pool admission checks. */
 export interface ExchangeOptions {
   readonly join: boolean
-  /** Do not replay events from before. */
+  /** Do not replay earlier user events. */
   readonly ignoreOldEvents?: boolean
 }
 
@@ -49,18 +49,18 @@ export class PushPuller {
     if (error !== undefined) this.#context.runtime.log('warn', 'push/pull failed', { node: node.name, error })
   }
 
-  /** @param done - gets the reason when it failed or was refused */
+  /** @param done - receives the error if the exchange failed or was rejected */
   exchange(to: Destination, options: ExchangeOptions, done: (error: string | undefined) => void): void {
     const { timing } = this.#context
     const { join, ignoreOldEvents = false } = options
     this.#exchanges.open(to, this.#ourState(join, 'initiator'), timing.tcpTimeoutMs, ({ message, error }) => {
       if (message?.kind === 'pushPull') done(this.#merge(message.state, { asked: true, ignoreOldEvents }))
       else if (message?.kind === 'err') done(message.error)
-      else done(error ?? 'unexpected answer')
+      else done(error ?? 'unexpected response')
     })
   }
 
-  /** Answers a stream that the other side opened. Our state goes out before theirs is judged. */
+  /** Handles an inbound stream message. The local state is sent before the peer's state is validated. */
   answer(stream: number, message: StreamMessage, from: string): void {
     const { runtime, layers, delegate, name } = this.#context
     const reply = (bytes: Buffer | undefined) => runtime.emit({ kind: 'answer', stream, bytes })
@@ -68,7 +68,7 @@ export class PushPuller {
       case 'pushPull': {
         reply(this.#ourState(message.state.join, 'responder'))
         const refused = this.#merge(message.state, { asked: false, ignoreOldEvents: false })
-        if (refused !== undefined) runtime.log('debug', 'refused a push/pull', { from, reason: refused })
+        if (refused !== undefined) runtime.log('debug', 'rejected a push/pull', { from, reason: refused })
         return
       }
       case 'ping': {
@@ -90,7 +90,7 @@ export class PushPuller {
     }
   }
 
-  /** Tells the other side of a stream why it could not be read. */
+  /** Sends the peer an error that explains why its stream could not be read. */
   refuse(stream: number, error: string): void {
     const { runtime, layers } = this.#context
     runtime.emit({ kind: 'answer', stream, bytes: sealStream(encodeErr(error), layers, runtime.random, 'responder') })
@@ -104,15 +104,15 @@ export class PushPuller {
   }
 
   /**
-   * @param options - `asked`: it is the answer to a push/pull of ours
-   * @returns why nothing was merged
+   * @param options - `asked`: this is the response to a push/pull that this node initiated
+   * @returns the reason if the state was rejected
    */
   #merge(state: PushPull, options: { asked: boolean; ignoreOldEvents: boolean }): string | undefined {
     const { delegate, nodes } = this.#context
     const refused = this.#versionConflict(state.nodes) ?? (state.join ? delegate.refuseMerge(state.nodes) : undefined)
     if (refused !== undefined) return refused
-    // Whoever joins a large pool alone would repeat its members for minutes, to those who know them. In a small one that makes up
-    // for gossip that was lost while all were starting.
+    // A lone node that joins a large pool would spend minutes rebroadcasting members that everyone already knows. In a
+    // small pool, rebroadcasting makes up for gossip lost while all nodes were starting.
     const areNews = !options.asked || nodes.size > 1 || state.nodes.length <= MAX_REPEATED_NODES
     this.#membership.mergeStates(state.nodes, areNews)
     if (state.userState.length > 0) delegate.mergeState(state.userState, options.ignoreOldEvents)
@@ -120,9 +120,10 @@ export class PushPuller {
   }
 
   /**
-   * Every node's current versions, dead ones' too, must lie within what all living nodes understand.
+   * Checks that every node's current protocol versions, including those of dead nodes, are within the range that all
+   * live nodes support.
    *
-   * @returns why they do not
+   * @returns the error if they are not
    */
   #versionConflict(remote: readonly PushNodeState[]): string | undefined {
     const all = [

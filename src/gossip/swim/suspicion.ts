@@ -1,16 +1,16 @@
 /**
- * Suspicion: how long a node that stopped answering stays suspect before it is declared dead.
+ * The suspicion timeout: how long an unresponsive node stays suspect before it is declared dead.
  *
- * The first accuser gives it the longest time; every further, independent accuser shortens that, so one slow observer
- * cannot kill a healthy node, and a real death is not drawn out. Pure: membership.ts owns the deadline.
+ * The timeout starts at its maximum, and each independent confirmation shortens it. So one slow observer cannot kill a
+ * healthy node, and a real failure is still detected quickly. No I/O: membership.ts owns the timer.
  *
  * Source: Lifeguard, LHA-Suspicion (arXiv:1707.00788); docs/protocol/gossip.md §8.
  */
 import type { GossipTiming } from '../pool/timing.ts'
 
-/** How long a suspicion lasts at least and at most, and how many confirmations bring it to the shortest time. */
+/** The minimum and maximum suspicion timeout, and the number of confirmations that reduces it to the minimum. */
 export interface SuspicionLimits {
-  /** Confirmations that shorten the wait; 0: the wait is `minMs` from the start. */
+  /** The expected number of confirmations; with 0, the timeout is `minMs` from the start. */
   readonly wanted: number
   readonly minMs: number
   readonly maxMs: number
@@ -25,9 +25,9 @@ export function suspicionLimits(timing: GossipTiming, nodes: number): SuspicionL
 }
 
 /**
- * The whole time a suspect has, in milliseconds from the first accusation.
+ * The total suspicion timeout, measured from the first accusation.
  *
- * @param confirmations - accusers beside the first one, ≥ 0
+ * @param confirmations - the number of accusers after the first, ≥ 0
  */
 export function suspicionTimeoutMs({ wanted, minMs, maxMs }: SuspicionLimits, confirmations: number): number {
   if (wanted < 1) return minMs
@@ -47,7 +47,7 @@ export class Suspicion {
     this.#accusers = new Set([firstAccuser])
   }
 
-  /** Counts an accuser; false when it adds nothing (known already, or enough have confirmed). */
+  /** Records a confirmation. Returns false for a duplicate, or if there are already enough. */
   confirm(accuser: string): boolean {
     if (this.#confirmations >= this.limits.wanted || this.#accusers.has(accuser)) return false
     this.#accusers.add(accuser)

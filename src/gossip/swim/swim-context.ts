@@ -1,5 +1,5 @@
 /**
- * What the parts of the SWIM core share, and the delegate through which the layer above (Serf) takes part.
+ * State shared by the SWIM components, and the delegate interface that Serf implements.
  */
 
 import type { CoreRuntime } from '../pool/runtime.ts'
@@ -10,7 +10,7 @@ import type { BroadcastQueue } from './broadcast-queue.ts'
 import type { PushNodeState } from './messages.ts'
 import type { NodeRecord, NodeTable } from './node-table.ts'
 
-/** A node as a message describes it. */
+/** A node as described by an alive message. */
 export interface NodeClaim {
   readonly name: string
   readonly address: string
@@ -20,15 +20,17 @@ export interface NodeClaim {
   readonly incarnation: number
 }
 
-/** The layer above SWIM: it may refuse nodes, is told of changes, and adds its own messages. */
+/** The layer above SWIM. It can reject nodes, is notified of membership changes, and adds its own messages. */
 export interface SwimDelegate {
-  /** A reason to ignore this alive message; undefined accepts it. */
+  /** Returns a reason to ignore this alive message, or undefined to accept it. */
   refuseAlive(claim: NodeClaim): string | undefined
-  /** A reason to refuse a whole push/pull; undefined accepts it. */
+  /** Returns a reason to reject a whole push/pull, or undefined to accept it. */
   refuseMerge(nodes: readonly PushNodeState[]): string | undefined
-  /** Whether a claim from another address is the node itself, restarted there, and not a stranger with its name. */
+  /**
+   * Whether a claim from another address is the same node after a restart, rather than a different node with its name.
+   */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean
-  /** Another address claims the name of a node that is alive. */
+  /** Called when another address claims the name of a live node. */
   conflict(existing: NodeRecord, claim: NodeClaim): void
   joined(node: NodeRecord): void
   gone(node: NodeRecord): void
@@ -37,11 +39,11 @@ export interface SwimDelegate {
   /** Messages to piggyback, without their leading type byte. */
   takeBroadcasts(overheadBytes: number, budgetBytes: number, maxMessages: number): Buffer[]
   localState(): Buffer
-  /** @param ignoreOldEvents - what happened before is not replayed */
+  /** @param ignoreOldEvents - do not replay earlier user events */
   mergeState(bytes: Buffer, ignoreOldEvents: boolean): void
   ackPayload(): Buffer
   pingDone(node: NodeRecord, rttMs: number, payload: Buffer): void
-  /** Whether a node can be pinged by a stream when datagrams do not get through. */
+  /** Whether a node can be pinged over TCP when UDP probes fail. */
   streamPingAllowed(node: NodeRecord): boolean
 }
 

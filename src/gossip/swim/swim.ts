@@ -1,6 +1,6 @@
 /**
- * SWIM put together: takes packets and stream messages apart, hands each message to the part that knows it, and runs the
- * probe, gossip and push/pull loops. Pure; the layer above takes part through a SwimDelegate.
+ * The SWIM layer of one pool: dispatches incoming messages, and runs the probe, gossip and push/pull loops. No I/O;
+ * Serf plugs in as a SwimDelegate.
  *
  * Source: SWIM (Das et al., 2002); docs/protocol/gossip.md §2, §3, §8.
  */
@@ -62,13 +62,10 @@ export class Swim {
     this.pushPull.start()
   }
 
-  /**
-   * Starts to gossip soon, because there is a broadcast to send, and repeats it at every interval for as long as there
-   * are any.
-   */
+  /** Starts the gossip loop because a broadcast is queued. The loop runs every interval until the queues are empty. */
   spread(): void {
     const { runtime, timing } = this.context
-    // After a part of the interval, so that nodes that hear of something together do not send together.
+    // Jitter, so that nodes that receive a message together do not all send at once.
     this.#gossipAfter(runtime.random.float() * timing.gossipIntervalMs)
   }
 
@@ -86,15 +83,16 @@ export class Swim {
       if (node.name === name || node.state === 'left') return false
       return node.state !== 'dead' || node.stateChangedMs > freshMs
     })
-    // A node that is alone stops: whoever joins causes a new broadcast. Where there are few others, chance may have picked none.
+    // A lone node stops, since a join queues a new broadcast. In a small pool the random pick may be empty, so continue
+    // then.
     const isMore = targets.length > 0 ? targets.every((node) => this.sender.gossipTo(node)) : nodes.liveCount() > 1
     if (isMore) this.#gossipAfter(timing.gossipIntervalMs)
   }
 
   /**
-   * Handles an opened packet.
+   * Handles a decrypted packet.
    *
-   * @throws HanseError GOSSIP_PACKET, MSGPACK_… for bytes that are no messages; those before them count
+   * @throws HanseError GOSSIP_PACKET, MSGPACK_… for invalid data; messages before it have already been applied
    */
   receive(packet: Buffer, from: Destination): void {
     eachMessage(packet, (type, body) => this.#message(type, body, from))
@@ -132,9 +130,9 @@ export class Swim {
   }
 
   /**
-   * Says that we leave on purpose.
+   * Announces a graceful leave.
    *
-   * @param done - when the others were told, or the time for it is over
+   * @param done - called when the broadcast has finished or timed out
    */
   leave(done: () => void): void {
     const { name, runtime, timing, nodes } = this.context
@@ -144,7 +142,7 @@ export class Swim {
     const once = () => {
       if (told) return
       told = true
-      // In a step of its own: this may be called while a packet is being filled.
+      // Defer to a later step, because this may be called while a packet is being filled.
       runtime.after(0, done)
     }
     if (me) {

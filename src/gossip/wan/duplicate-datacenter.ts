@@ -1,6 +1,6 @@
 /**
- * Finds servers that say they are of our datacenter and are not: members of the WAN pool under our datacenter's name that
- * our LAN pool does not know. That is what two datacenters with one name look like.
+ * Detects two datacenters with the same name: finds WAN members that claim to be in this datacenter but are not in its
+ * LAN pool.
  */
 import type { Member } from '../api.ts'
 import { splitWanName } from './wan-route.ts'

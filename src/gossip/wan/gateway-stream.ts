@@ -1,9 +1,9 @@
 /**
- * A WAN stream whose bytes the main thread carries: a Duplex on the gossip thread's side of the message port.
+ * The gossip thread's end of a tunneled WAN stream: a Duplex whose bytes are relayed by the main thread.
  */
 import { Duplex } from 'node:stream'
 
-/** Sends what is written to a stream to the main thread, which writes it to the real one. */
+/** Forwards a stream's writes to the main thread, which writes them to the real connection. */
 export interface GatewayStreamPort {
   data(bytes: Uint8Array): void
   end(): void

@@ -1,5 +1,5 @@
 /**
- * Which way a WAN message goes: members of our own datacenter are reached directly, others through gateways by name.
+ * Routes a WAN gossip message: directly to members of this datacenter, and by name through mesh gateways to all others.
  *
  * Source: docs/protocol/gossip.md §15; docs/protocol/federation.md §4.
  */
@@ -10,19 +10,22 @@ export type WanRoute =
   | { readonly kind: 'through gateways'; readonly node: string; readonly datacenter: string }
   | { readonly kind: 'none'; readonly reason: string }
 
-/** The two parts of a WAN name `<node>.<dc>`; undefined for any other name. */
+/** Splits a WAN name `<node>.<dc>`; undefined for any other format. */
 export function splitWanName(name: string): { node: string; datacenter: string } | undefined {
   const parts = name.split('.')
   const [node = '', datacenter = ''] = parts
   return parts.length === 2 && node !== '' && datacenter !== '' ? { node, datacenter } : undefined
 }
 
-/** Chooses the way to a member. @param throughGateways - whether gateways carry what goes to other datacenters */
+/**
+ * Chooses the route to a member.
+ * @param throughGateways - whether traffic to other datacenters goes through mesh gateways
+ */
 export function wanRoute(to: Destination, ourDatacenter: string, throughGateways: boolean): WanRoute {
   if (!throughGateways) return { kind: 'direct' }
   const name = splitWanName(to.name)
   if (!name) {
-    // Without a name, the address is one that a datagram came from, which is in our own datacenter.
+    // An address without a name is the source of a UDP packet, so it is in this datacenter.
     if (to.name === '' && to.address !== '') return { kind: 'direct' }
     return { kind: 'none', reason: `the name '${to.name}' is not of the form <node>.<datacenter>` }
   }

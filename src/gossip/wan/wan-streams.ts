@@ -1,5 +1,5 @@
 /**
- * WAN streams on the main thread's side: real streams through gateways, whose bytes go to and from the gossip thread.
+ * The main thread's end of tunneled WAN streams: relays bytes between the gateway connections and the gossip thread.
  */
 import type { Duplex } from 'node:stream'
 import { messageOf } from '#base'
@@ -7,16 +7,16 @@ import type { WanCarrier } from '../api.ts'
 import { type GatewayStreamMessage, ownBytes, type ToThread } from '../thread-messages.ts'
 import { MAX_STREAM_BYTES } from '../wire/stream.ts'
 
-/** Most streams at once, both directions together; further ones are closed. */
+/** Maximum number of concurrent streams in both directions; further ones are closed. */
 export const MAX_WAN_STREAMS = 512
-/** Label and frame header beside the longest message. */
+/** Allowance for the label and frame header on top of the largest message. */
 const SLACK_BYTES = 1024
 
 export class WanStreams {
   readonly #post: (message: ToThread) => void
   readonly #carrier: WanCarrier | undefined
   readonly #streams = new Map<number, Duplex>()
-  // What the thread wrote before the gateway had answered.
+  // Buffers what the thread writes while a stream is still being dialed.
   readonly #dialling = new Map<number, GatewayStreamMessage[]>()
   #nextAccepted = 1
 
@@ -40,7 +40,7 @@ export class WanStreams {
     const waiting: GatewayStreamMessage[] = []
     this.#dialling.set(stream, waiting)
     try {
-      if (!this.#carrier) throw new Error('there is no way to other datacenters')
+      if (!this.#carrier) throw new Error('no transport to other datacenters is configured')
       const duplex = await this.#carrier.exchange(node, datacenter)
       if (!this.#dialling.delete(stream)) {
         duplex.destroy()
@@ -82,7 +82,7 @@ export class WanStreams {
     else if (message.kind === 'streamEnd') duplex.end()
     else {
       this.#streams.delete(message.stream)
-      // An answer that was ended is still on its way out.
+      // Let a response that was already ended finish flushing.
       if (duplex.writableEnded && !duplex.writableFinished) duplex.once('finish', () => duplex.destroy())
       else duplex.destroy()
     }

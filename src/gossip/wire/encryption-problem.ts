@@ -1,5 +1,5 @@
 /**
- * Tells from bytes that cannot be read which side encrypts and with what, so that the setting to change can be named.
+ * Diagnoses an encryption mismatch from an unreadable packet, so that the error can name the setting to change.
  */
 
 import { gossipError } from '../errors.ts'
@@ -8,12 +8,12 @@ import { looksPlain, type PacketLayers } from './packet.ts'
 import type { StreamProblem } from './stream.ts'
 
 export const PROBLEM_TEXT: Readonly<Record<StreamProblem, string>> = {
-  'encryption-key': 'Gossip is encrypted with another key',
-  'encryption-missing-here': 'Gossip is encrypted there and not here',
-  'encryption-missing-there': 'Gossip is encrypted here and not there',
+  'encryption-key': 'The peer encrypts gossip with a different key',
+  'encryption-missing-here': 'The peer encrypts gossip, but this node does not',
+  'encryption-missing-there': 'This node encrypts gossip, but the peer does not',
 }
 
-/** What an unreadable datagram says about encryption on both sides; undefined: nothing. */
+/** Returns the encryption mismatch that an unreadable packet indicates, if any. */
 export function packetProblem(bytes: Buffer, layers: PacketLayers, thrown: unknown): StreamProblem | undefined {
   if (layers.keyring) {
     if (looksPlain(bytes)) return 'encryption-missing-there'

@@ -1,8 +1,8 @@
 /**
  * The encryption envelope: version, nonce, AES-GCM ciphertext, tag.
  *
- * We write version 1; version 0 (padded plaintext, from very old peers) is only read. What is authenticated beside the
- * text differs between packets and streams, so the caller hands it in.
+ * Version 1 is written; version 0 (padded plaintext, from very old peers) is only read. The additional authenticated
+ * data differs between packets and streams, so the caller passes it in.
  *
  * Source: docs/protocol/gossip.md §5.
  */
@@ -16,7 +16,7 @@ const TAG_BYTES = 16
 const HEADER_BYTES = 1 + NONCE_BYTES
 const BLOCK_BYTES = 16
 
-/** Bytes that version 1 adds. */
+/** Size overhead of a version 1 envelope. */
 export const ENCRYPTION_OVERHEAD_BYTES = HEADER_BYTES + TAG_BYTES
 const MIN_BYTES_V0 = ENCRYPTION_OVERHEAD_BYTES + BLOCK_BYTES
 
@@ -54,15 +54,15 @@ function decryptWith(key: GossipKey, envelope: Buffer, aad: Uint8Array): Buffer 
   }
 }
 
-/** So many bytes of an envelope show whether a key may fit. */
+/** The number of leading envelope bytes needed to test whether a key might match. */
 export const KEY_PROBE_BYTES = HEADER_BYTES + BLOCK_BYTES
 
 /**
- * Whether the first bytes of an envelope decrypt to a message's beginning with one of the keys, so that a sender without a key is
- * refused before megabytes are held. Only the tag at the end is proof.
+ * Whether any key decrypts the envelope's first block to a plausible message start. This rejects a sender without a key
+ * before megabytes are buffered; only the final tag authenticates the message.
  *
  * @param begin - the first KEY_PROBE_BYTES
- * @param makesSense - told the first bytes of the message
+ * @param makesSense - tests the first decrypted bytes
  */
 export function mayFit(begin: Buffer, keyring: Keyring, makesSense: (plain: Buffer) => boolean): boolean {
   const nonce = begin.subarray(1, HEADER_BYTES)
@@ -75,15 +75,15 @@ export function mayFit(begin: Buffer, keyring: Keyring, makesSense: (plain: Buff
 function unpad(plain: Buffer): Buffer {
   const padding = plain[plain.length - 1] ?? 0
   if (padding < 1 || padding > BLOCK_BYTES || padding > plain.length) {
-    throw gossipError('GOSSIP_PACKET', { reason: 'wrong padding in an encrypted message' })
+    throw gossipError('GOSSIP_PACKET', { reason: 'invalid padding in an encrypted message' })
   }
   return plain.subarray(0, plain.length - padding)
 }
 
 /**
- * Decrypts with the first key that fits.
+ * Decrypts with the first key that matches.
  *
- * @throws HanseError GOSSIP_PACKET for bytes that are no envelope, GOSSIP_UNDECRYPTABLE when no key fits
+ * @throws HanseError GOSSIP_PACKET for a malformed envelope, GOSSIP_UNDECRYPTABLE if no key matches
  */
 export function decryptEnvelope(envelope: Buffer, keyring: Keyring, aad: Uint8Array = NO_AAD): Buffer {
   const version = envelope[0]

@@ -1,17 +1,17 @@
 /**
- * The keys of an encrypted pool: the first one encrypts, all of them decrypt. Also the text form of the keyring file.
+ * The gossip keyring and its file format. The primary key encrypts, and all keys are tried for decryption.
  *
- * Keys are held as KeyObject: making one per packet costs four times as much as the encryption itself.
+ * Keys are held as KeyObjects, because creating one per packet costs four times as much as the encryption itself.
  *
  * Source: docs/protocol/gossip.md §5, §12.
  */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { gossipError } from '../errors.ts'
 
-/** Most keys one ring holds; a rotation needs two. */
+/** Maximum number of keys in a keyring; a rotation needs two. */
 export const MAX_KEYS = 64
 
-/** A key in the forms that are needed: its bytes, its text, and the object that the cipher takes. It is a secret. */
+/** A secret gossip key as raw bytes, base64 text and a KeyObject. */
 export interface GossipKey {
   readonly bytes: Buffer
   readonly base64: string
@@ -25,10 +25,13 @@ const CIPHERS: Readonly<Record<number, GossipKey['cipher']>> = {
   32: 'aes-256-gcm',
 }
 
-/** Text that clients see for a key of another size. */
+/** The error text that clients see for a key of an invalid size. */
 export const KEY_SIZE_TEXT = 'key size must be 16, 24 or 32 bytes'
 
-/** Makes a key from its bytes; their number chooses the cipher. @throws HanseError GOSSIP_KEY for another size */
+/**
+ * Creates a key from raw bytes; their length selects the cipher.
+ * @throws HanseError GOSSIP_KEY for an invalid length
+ */
 export function gossipKey(bytes: Uint8Array): GossipKey {
   const cipher = CIPHERS[bytes.length]
   if (cipher === undefined) throw gossipError('GOSSIP_KEY', { reason: KEY_SIZE_TEXT })
@@ -36,19 +39,22 @@ export function gossipKey(bytes: Uint8Array): GossipKey {
   return { bytes: copy, base64: copy.toString('base64'), object: createSecretKey(copy), cipher }
 }
 
-/** Reads a key as users write it. @throws HanseError GOSSIP_KEY unless it is standard base64 of 16, 24 or 32 bytes */
+/**
+ * Parses a base64 key.
+ * @throws HanseError GOSSIP_KEY unless it is standard base64 of 16, 24 or 32 bytes
+ */
 export function parseGossipKey(text: string): GossipKey {
   const bytes = Buffer.from(text, 'base64')
   if (bytes.toString('base64') !== text.trim()) throw gossipError('GOSSIP_KEY', { reason: 'not standard base64' })
   return gossipKey(bytes)
 }
 
-/** What a change to the ring came to; `error` is the text that the asker is shown. */
+/** The result of a keyring change. `error` is shown to the requester. */
 export type KeyringChange =
   | { readonly ok: true; readonly changed: boolean }
   | { readonly ok: false; readonly error: string }
 
-/** The keys of one pool, which can be changed while it runs. */
+/** A pool's keys, which can be changed at runtime. */
 export class Keyring {
   #keys: GossipKey[]
 
@@ -104,7 +110,10 @@ export function formatKeyringFile(keysBase64: readonly string[]): string {
   return `${JSON.stringify(keysBase64, null, 2)}`
 }
 
-/** Reads the text of a keyring file. @throws HanseError GOSSIP_KEYRING_FILE; the message never holds a key */
+/**
+ * Parses a keyring file.
+ * @throws HanseError GOSSIP_KEYRING_FILE; the message never contains a key
+ */
 export function parseKeyringFile(text: string, path: string): readonly GossipKey[] {
   const refuse = (reason: string) => gossipError('GOSSIP_KEYRING_FILE', { path, reason })
   let parsed: unknown
@@ -114,14 +123,14 @@ export function parseKeyringFile(text: string, path: string): readonly GossipKey
     throw refuse('not valid JSON')
   }
   if (!Array.isArray(parsed)) throw refuse('not a JSON array')
-  if (parsed.length === 0) throw refuse('it holds no key')
-  if (parsed.length > MAX_KEYS) throw refuse(`it holds more than ${MAX_KEYS} keys`)
+  if (parsed.length === 0) throw refuse('it contains no keys')
+  if (parsed.length > MAX_KEYS) throw refuse(`it contains more than ${MAX_KEYS} keys`)
   return parsed.map((entry: unknown, index) => {
     if (typeof entry !== 'string') throw refuse(`entry ${index + 1} is not a string`)
     try {
       return parseGossipKey(entry)
     } catch {
-      throw refuse(`entry ${index + 1} is not the base64 of 16, 24 or 32 bytes`)
+      throw refuse(`entry ${index + 1} is not a base64 key of 16, 24 or 32 bytes`)
     }
   })
 }

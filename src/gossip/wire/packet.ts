@@ -1,7 +1,7 @@
 /**
- * Datagram layers: [label] [encryption] [CRC] message, where a message may be compressed or a compound of several.
+ * UDP packet framing: [label] [encryption] [CRC] message, where a message may be compressed or a compound of several.
  *
- * Sealing builds them from the inside out, opening takes them off with limits. Pure.
+ * Sealing adds the layers from the inside out, and opening removes them with size and depth limits. No I/O.
  *
  * Source: docs/protocol/gossip.md §2 to §5.
  */
@@ -13,15 +13,15 @@ import { Compress, decodeMessage, encodeMessage, MESSAGE } from '../swim/message
 import { decryptEnvelope, ENCRYPTION_OVERHEAD_BYTES, encryptEnvelope } from './encryption.ts'
 import type { Keyring } from './keyring.ts'
 
-/** Largest datagram that we build out of several messages. */
+/** Maximum size of a packet assembled from several messages. */
 export const UDP_BUFFER_BYTES = 1400
-/** Most parts of one compound: its count is one byte. */
+/** Maximum number of parts in a compound message, whose count is a single byte. */
 export const MAX_COMPOUND_PARTS = 255
-/** Most bytes that one packet may unfold to. */
+/** Maximum decompressed size of one packet. */
 export const MAX_PACKET_PLAIN_BYTES = 256 * 1024
-/** Compounds and compressed messages inside each other that a reader follows. */
+/** Maximum nesting depth of compound and compressed messages. */
 export const MAX_PACKET_DEPTH = 4
-/** Most messages in one packet, however they are nested. */
+/** Maximum number of messages in one packet, at any depth. */
 export const MAX_PACKET_MESSAGES = 1024
 export const COMPOUND_HEADER_BYTES = 2
 export const COMPOUND_PART_BYTES = 2
@@ -29,7 +29,7 @@ export const COMPOUND_PART_BYTES = 2
 const CRC_HEADER_BYTES = 5
 const LZW = 0
 
-/** What all packets of a pool are wrapped in: a label, which may be empty, and encryption if there is a keyring. */
+/** The outer layers of all of a pool's packets: an optional label, and encryption if there is a keyring. */
 export interface PacketLayers {
   readonly label: string
   readonly keyring: Keyring | undefined
@@ -41,7 +41,7 @@ export function layerOverheadBytes(layers: PacketLayers): number {
   return label + (layers.keyring ? ENCRYPTION_OVERHEAD_BYTES : 0)
 }
 
-/** Several messages in one. At most 255. */
+/** Combines up to 255 messages into a compound message. */
 export function makeCompound(messages: readonly Uint8Array[]): Buffer {
   const headerBytes = COMPOUND_HEADER_BYTES + messages.length * COMPOUND_PART_BYTES
   const out = Buffer.allocUnsafe(messages.reduce((sum, message) => sum + message.length, headerBytes))
@@ -56,13 +56,13 @@ export function makeCompound(messages: readonly Uint8Array[]): Buffer {
   return out
 }
 
-/** The message as a compress message, even if that is longer; streams are always compressed. */
+/** Wraps a message in a compress message, even if that makes it longer. Streams are always compressed. */
 export function compressMessage(message: Uint8Array): Buffer {
   return encodeMessage(MESSAGE.compress, Compress, { Algo: LZW, Buf: compressLzw(message) })
 }
 
 /**
- * The inside of a compress message.
+ * Decompresses the body of a compress message.
  *
  * @throws HanseError GOSSIP_PACKET, MSGPACK_…
  */
@@ -70,18 +70,22 @@ export function decompressMessage(body: Uint8Array, maxBytes: number): Buffer {
   const { Algo, Buf } = decodeMessage(Compress, body)
   if (Algo !== LZW) throw gossipError('GOSSIP_PACKET', { reason: `unknown compression ${Algo}` })
   const plain = decompressLzw(Buf ?? Buffer.alloc(0), maxBytes)
-  if (!plain) throw gossipError('GOSSIP_PACKET', { reason: `compressed message is corrupt or above ${maxBytes} bytes` })
+  if (!plain)
+    throw gossipError('GOSSIP_PACKET', { reason: `compressed message is corrupt or larger than ${maxBytes} bytes` })
   return plain
 }
 
-/** Puts the pool's label in front of a packet or stream; without a label the bytes stay as they are. */
+/** Prepends the pool's label, if any, to a packet or stream. */
 export function addLabel(label: string, bytes: Buffer): Buffer {
   if (label === '') return bytes
   const name = Buffer.from(label)
   return Buffer.concat([Buffer.from([MESSAGE.label, name.length]), name, bytes])
 }
 
-/** A message as the datagram that is sent. `crc` as peers do: only to nodes whose record the sender holds. */
+/**
+ * Wraps a message in the packet layers. Like other implementations, use `crc` only for nodes in the sender's node
+ * table.
+ */
 export function sealPacket(message: Buffer, layers: PacketLayers, random: Random, options: { crc: boolean }): Buffer {
   const compressed = compressMessage(message)
   let bytes = compressed.length < message.length ? compressed : message
@@ -96,22 +100,22 @@ export function sealPacket(message: Buffer, layers: PacketLayers, random: Random
   return addLabel(layers.label, bytes)
 }
 
-/** Takes the label off and checks it. */
+/** Verifies and removes the label. */
 export function stripLabel(bytes: Buffer, label: string): Buffer {
   if (bytes[0] !== MESSAGE.label) {
     if (label !== '') throw gossipError('GOSSIP_PACKET', { reason: 'label missing' })
     return bytes
   }
   const length = bytes[1] ?? 0
-  if (length === 0 || bytes.length < 2 + length) throw gossipError('GOSSIP_PACKET', { reason: 'label is cut off' })
-  if (bytes.toString('utf8', 2, 2 + length) !== label) throw gossipError('GOSSIP_PACKET', { reason: 'another label' })
+  if (length === 0 || bytes.length < 2 + length) throw gossipError('GOSSIP_PACKET', { reason: 'label is truncated' })
+  if (bytes.toString('utf8', 2, 2 + length) !== label) throw gossipError('GOSSIP_PACKET', { reason: 'label mismatch' })
   return bytes.subarray(2 + length)
 }
 
 /**
- * Takes off label, encryption and CRC.
+ * Removes the label, encryption and CRC layers.
  *
- * @returns the message, type byte first
+ * @returns the message, starting with its type byte
  * @throws HanseError GOSSIP_PACKET, GOSSIP_UNDECRYPTABLE
  */
 export function openPacket(datagram: Buffer, layers: PacketLayers): Buffer {
@@ -132,10 +136,10 @@ interface Budget {
 }
 
 /**
- * Calls `visit` for every message inside, compounds and compression unfolded, in their order. A compound that is cut off
- * keeps the parts before the cut.
+ * Calls `visit` for each message in order, expanding compound and compressed messages. For a truncated compound, the
+ * complete parts are still visited.
  *
- * @throws HanseError GOSSIP_PACKET, MSGPACK_…; what `visit` throws goes through
+ * @throws HanseError GOSSIP_PACKET, MSGPACK_…; errors from `visit` propagate
  */
 export function eachMessage(message: Buffer, visit: (type: number, body: Buffer) => void): void {
   unfold(message, visit, 0, { messages: MAX_PACKET_MESSAGES, plainBytes: MAX_PACKET_PLAIN_BYTES })
@@ -158,7 +162,7 @@ function unfold(message: Buffer, visit: (type: number, body: Buffer) => void, de
   }
 }
 
-/** The parts of a compound's body that are there completely. */
+/** Returns the complete parts of a compound message's body. */
 export function compoundParts(body: Buffer): Buffer[] {
   const count = body[0] ?? 0
   let at = 1 + count * COMPOUND_PART_BYTES

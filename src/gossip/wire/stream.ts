@@ -1,8 +1,8 @@
 /**
- * Streams: one connection carries one request and at most one answer. Writing them, and reading them as bytes come in.
+ * TCP stream framing. One connection carries one request and at most one response.
  *
- * The reader takes chunks of any size and returns the message once it is complete; it never reads past its limits and never
- * blocks. Which answer a request gets is push-pull.ts's business, sockets are the transport's.
+ * The incremental reader accepts chunks of any size and returns the message once it is complete; it never exceeds its
+ * limits and never blocks. Request handling is in push-pull.ts, and sockets are in the transport.
  *
  * Source: docs/protocol/gossip.md §5, §6.
  */
@@ -23,11 +23,11 @@ import { decryptEnvelope, ENCRYPTION_OVERHEAD_BYTES, encryptEnvelope, KEY_PROBE_
 import type { Keyring } from './keyring.ts'
 import { addLabel, compressMessage, decompressMessage, type PacketLayers, stripLabel } from './packet.ts'
 
-/** Longest encrypted frame, and longest stream of any kind. */
+/** Maximum size of a stream, and so of an encrypted frame. */
 export const MAX_STREAM_BYTES = 20 * 1024 * 1024
-/** Most bytes that a compressed stream may unfold to. */
+/** Maximum decompressed size of a stream. */
 export const MAX_STREAM_PLAIN_BYTES = 64 * 1024 * 1024
-/** Most node records in one push/pull. */
+/** Maximum number of node records in one push/pull. */
 export const MAX_PUSH_PULL_NODES = 100_000
 
 export const TEXT_REMOTE_ENCRYPTED = 'Remote state is encrypted and encryption is not configured'
@@ -35,7 +35,7 @@ export const TEXT_REMOTE_PLAIN = 'Encryption is configured but remote state is n
 
 const FRAME_HEADER_BYTES = 5
 
-/** The content of a push/pull: the nodes that the sender knows, and the state of the layer above. */
+/** The contents of a push/pull: the sender's node states and its Serf state. */
 export interface PushPull {
   readonly join: boolean
   readonly nodes: readonly PushNodeState[]
@@ -50,7 +50,7 @@ export type StreamMessage =
   | { readonly kind: 'pushPull'; readonly state: PushPull }
   | { readonly kind: 'err'; readonly error: string }
 
-/** The body of a push/pull message, type byte first. */
+/** Encodes a push/pull message, starting with its type byte. */
 export function encodePushPull(state: PushPull): Buffer {
   const header = { Join: state.join, Nodes: state.nodes.length, UserStateLen: state.userState.length }
   const parts = [Buffer.from([MESSAGE.pushPull]), encode(PushPullHeader, header)]
@@ -59,17 +59,17 @@ export function encodePushPull(state: PushPull): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Writes a message of the layer above for a stream, with its length in front. */
+/** Encodes a length-prefixed user message for a stream. */
 export function encodeUserStream(bytes: Uint8Array): Buffer {
   return Buffer.concat([encodeMessage(MESSAGE.user, UserHeader, { UserMsgLen: bytes.length }), bytes])
 }
 
-/** Writes the answer that tells the other side why its request was refused. */
+/** Encodes an error response to a rejected request. */
 export function encodeErr(error: string): Buffer {
   return encodeMessage(MESSAGE.err, ErrResp, { Error: error })
 }
 
-/** A message as the bytes of a stream. Only the side that connects sends a label header. */
+/** Wraps a message in the stream layers. Only the initiator sends a label header. */
 export function sealStream(
   message: Buffer,
   layers: PacketLayers,
@@ -90,17 +90,17 @@ function encryptFrame(message: Buffer, layers: PacketLayers, random: Random): Bu
   return Buffer.concat([header, encryptEnvelope(message, layers.keyring, random, aad)])
 }
 
-/** What was read so far of a push/pull that comes unframed, so that each chunk continues where the last one ended. */
+/** Parser state of an unframed push/pull, so that each chunk resumes where the last one ended. */
 interface PushPullProgress {
   header: PushPullHeader
   nodes: PushNodeState[]
   offset: number
 }
 
-/** How the encryption of two nodes differs, as in MismatchKind. */
+/** An encryption mismatch between two nodes; a subset of MismatchKind. */
 export type StreamProblem = 'encryption-key' | 'encryption-missing-here' | 'encryption-missing-there'
 
-/** Reads one stream message out of chunks. */
+/** Incrementally parses one stream message from chunks. */
 export class StreamReader {
   /** Set when reading failed because of encryption. */
   problem: StreamProblem | undefined
@@ -112,21 +112,21 @@ export class StreamReader {
   #progress: PushPullProgress | undefined
   #keyTried = false
 
-  /** @param side - who wrote these bytes: the initiator of the connection begins with the label */
+  /** @param side - the side that wrote these bytes; the initiator starts with the label */
   constructor(layers: PacketLayers, side: 'initiator' | 'responder') {
     this.#layers = layers
     this.#side = side
   }
 
-  /** Bytes received and not yet made into a message. */
+  /** The number of bytes buffered for the incomplete message. */
   get bufferedBytes(): number {
     return this.#length
   }
 
   /**
-   * Takes the next bytes.
+   * Feeds the next chunk.
    *
-   * @returns the message when it is complete, else undefined
+   * @returns the message once it is complete, otherwise undefined
    * @throws HanseError GOSSIP_STREAM, GOSSIP_PACKET, GOSSIP_UNDECRYPTABLE, MSGPACK_…
    */
   push(chunk: Uint8Array): StreamMessage | undefined {
@@ -183,7 +183,7 @@ export class StreamReader {
     if (bytes.length < FRAME_HEADER_BYTES) return undefined
     const length = bytes.readUInt32BE(1)
     if (length > MAX_STREAM_BYTES - FRAME_HEADER_BYTES) {
-      throw gossipError('GOSSIP_STREAM', { reason: `encrypted frame of ${length} bytes is above the limit` })
+      throw gossipError('GOSSIP_STREAM', { reason: `encrypted frame of ${length} bytes exceeds the size limit` })
     }
     if (bytes.length < FRAME_HEADER_BYTES + length) {
       this.#tryKeys(bytes.subarray(FRAME_HEADER_BYTES), this.#layers.keyring)
@@ -199,7 +199,7 @@ export class StreamReader {
     }
   }
 
-  /** Refuses a long message by its first bytes when no key of ours fits. */
+  /** Rejects a long message early if its first bytes match no local key. */
   #tryKeys(envelope: Buffer, keyring: Keyring): void {
     if (this.#keyTried || envelope.length < KEY_PROBE_BYTES) return
     this.#keyTried = true
@@ -213,7 +213,7 @@ export class StreamReader {
     this.#progress = undefined
     const plain = decompressMessage(bytes.subarray(1), MAX_STREAM_PLAIN_BYTES)
     const message = whenComplete(() => readWhole(plain))
-    if (!message) throw gossipError('GOSSIP_STREAM', { reason: 'compressed message ends early' })
+    if (!message) throw gossipError('GOSSIP_STREAM', { reason: 'compressed message is truncated' })
     return message
   }
 
@@ -234,12 +234,12 @@ const STREAM_TYPES: ReadonlySet<number | undefined> = new Set([
   MESSAGE.err,
 ])
 
-/** Whether bytes begin as every message of a stream does: its type, a map, the name of the first field. */
+/** Whether bytes start like every stream message: a type byte, a msgpack map and a string key. */
 function beginsMessage([type, map = 0, name = 0]: Buffer): boolean {
   return STREAM_TYPES.has(type) && map >> 4 === 0x8 && name >> 5 === 0b101
 }
 
-/** undefined where the bytes just end early; other errors go through. */
+/** Returns undefined if the input is merely incomplete; other errors propagate. */
 function whenComplete<T>(read: () => T): T | undefined {
   try {
     return read()
@@ -252,7 +252,7 @@ function whenComplete<T>(read: () => T): T | undefined {
 function beginPushPull(reader: MsgpackReader): PushPullProgress {
   const header = decodeFrom(PushPullHeader, reader)
   if (header.Nodes > MAX_PUSH_PULL_NODES || header.UserStateLen > MAX_STREAM_BYTES) {
-    throw gossipError('GOSSIP_STREAM', { reason: 'push/pull is above the limits' })
+    throw gossipError('GOSSIP_STREAM', { reason: 'push/pull exceeds the size limits' })
   }
   return { header, nodes: [], offset: reader.offset }
 }
@@ -267,7 +267,9 @@ function continuePushPull(reader: MsgpackReader, progress: PushPullProgress): Pu
   return { join: header.Join, nodes, userState }
 }
 
-/** Raw bytes behind a header; what is missing is reported like any early end, so that more chunks are awaited. */
+/**
+ * Reads raw bytes after a header. Missing bytes are reported as truncation, so that the reader waits for more chunks.
+ */
 function takeBytes(reader: MsgpackReader, count: number): Buffer {
   if (reader.remaining < count) {
     reader.offset = reader.buffer.length
@@ -276,7 +278,7 @@ function takeBytes(reader: MsgpackReader, count: number): Buffer {
   return Buffer.from(reader.buffer.subarray(reader.offset, reader.offset + count))
 }
 
-/** A message whose type byte is at the front and that is there completely. */
+/** Parses a complete message that starts with its type byte. */
 function readWhole(bytes: Buffer): StreamMessage {
   const reader = new MsgpackReader(bytes, 1)
   switch (bytes[0]) {
@@ -289,7 +291,7 @@ function readWhole(bytes: Buffer): StreamMessage {
     case MESSAGE.user: {
       const { UserMsgLen } = decodeFrom(UserHeader, reader)
       if (UserMsgLen > MAX_STREAM_BYTES)
-        throw gossipError('GOSSIP_STREAM', { reason: 'user message is above the limit' })
+        throw gossipError('GOSSIP_STREAM', { reason: 'user message exceeds the size limit' })
       return { kind: 'user', bytes: takeBytes(reader, UserMsgLen) }
     }
     case MESSAGE.pushPull:
