@@ -1,7 +1,7 @@
 /**
- * Values without a schema in protobuf: an opaque `Config` map as the well-known type google.protobuf.Struct.
+ * Encodes schemaless `Config` maps as the protobuf well-known type google.protobuf.Struct.
  *
- * Every number is a double there, so integers of more than 53 bits lose digits, as they do with Consul's own servers.
+ * Struct stores every number as a double, so integers above 2^53 lose precision, as they do with Consul servers.
  *
  * Source: protobuf.dev, "Well-known types".
  */
@@ -14,10 +14,10 @@ import type { ProtobufField } from './protobuf-message.ts'
 
 type AnyMap = { readonly [key: string]: MsgpackValue }
 
-/** The fields of google.protobuf.Value, of which one is set. */
+/** Field numbers of the oneof in google.protobuf.Value. */
 const VALUE = { null: 1, number: 2, text: 3, bool: 4, map: 5, list: 6 } as const
 
-/** A map of values without a schema; an empty one is not written. */
+/** A field of type google.protobuf.Struct. An empty map is omitted. */
 export function anyMap(number: number): ProtobufField<AnyMap | null> {
   return {
     number,
@@ -39,9 +39,9 @@ export function anyMap(number: number): ProtobufField<AnyMap | null> {
 }
 
 function nested(writer: ProtobufWriter, number: number, write: () => void): void {
-  const begun = writer.begin(number)
+  writer.begin(number)
   write()
-  writer.end(begun)
+  writer.end()
 }
 
 function writeMap(writer: ProtobufWriter, map: AnyMap): void {
@@ -110,7 +110,7 @@ function readOne(reader: ProtobufReader, field: number, depth: number): MsgpackV
   return null
 }
 
-/** The items of a message that has nothing but a list in field 1. */
+/** Returns the items of repeated field 1, the only field of both Struct and ListValue. */
 function parts(bytes: Buffer, depth: number): Buffer[] {
   if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'values nested too deep', offset: 0 })
   const reader = new ProtobufReader(bytes)

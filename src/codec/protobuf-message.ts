@@ -1,53 +1,53 @@
 /**
- * One schema per protobuf message: its fields with their numbers. Writing, reading and the TypeScript type come from it.
+ * Protobuf message schemas. A schema lists a message's fields and their numbers, and provides its encoder, decoder and
+ * TypeScript type.
  *
- * Fields are declared in the order of their numbers, in which they are written. What is empty is not written; what a
- * peer always writes, empty or not, is `nested`. Fields that a schema does not name are passed over. Lists and maps are
- * `null` when nothing of them is there.
+ * Fields are written in declaration order, which is field number order. Zero values are omitted, except for `nested`
+ * fields, which peers always write. Unknown fields are skipped. Absent lists and maps decode as `null`.
  */
 import { codecError } from './errors.ts'
 import { setKey } from './kind.ts'
 import { MAX_DEPTH } from './msgpack-reader.ts'
 import { fieldOf, ProtobufReader, ProtobufWriter, readMapEntry, WIRE, wireOf } from './protobuf.ts'
 
-/** Takes the appearances of one field in one message, and makes its value of them. */
+/** Accumulates the occurrences of one field in a message into the field's value. */
 export interface Gathering<T> {
   add(reader: ProtobufReader, depth: number): void
   value(): T
 }
 
-/** One field of a message schema; functions such as `text()` and `flag()` make them. */
+/** One field of a message schema, created by a function such as `text()` or `flag()`. */
 export interface ProtobufField<T> {
   readonly number: number
-  /** How it is written on the wire, one of WIRE. */
+  /** The wire type, one of WIRE. */
   readonly wire: number
-  /** Its value when it does not appear. */
+  /** The value of an absent field. */
   readonly zero: T
   write(writer: ProtobufWriter, value: T): void
-  /** Reads one appearance, where the last one counts and nothing is to be gathered. */
+  /** Fast path for singular fields, where the last occurrence wins and no accumulator is needed. */
   readonly read?: (reader: ProtobufReader, depth: number) => T
   gather(): Gathering<T>
 }
 
-/** Writes and reads the messages of one schema. `depth` counts how deep a message is nested in others. */
+/** Encoder and decoder for one message type. `depth` is the nesting depth of the message. */
 export interface ProtobufMessage<T> {
   encode(value: T): Buffer
-  /** Writes the fields where the writer is. */
+  /** Appends the message's fields to `writer`. */
   write(writer: ProtobufWriter, value: T): void
   /** @throws HanseError PROTOBUF_TRUNCATED, PROTOBUF_INVALID */
   decode(bytes: Uint8Array, depth?: number): T
 }
 
-/** The value that a message describes. */
+/** The TypeScript type of a schema's decoded messages. */
 export type MessageOf<M> = M extends ProtobufMessage<infer T> ? T : never
 
 type Fields = Readonly<Record<string, ProtobufField<unknown>>>
 type Shape<F> = { readonly [K in keyof F]: F[K] extends ProtobufField<infer T> ? T : never }
 
 export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> {
-  // A field is looked up by its own name, so value and field always belong together.
+  // The value types can be erased, because each value is looked up by its field's name.
   const entries = Object.entries<ProtobufField<unknown>>(fields)
-  // All numbers are small, and an array is quicker than a map.
+  // Field numbers are small, and an array is faster than a Map.
   const byNumber: { readonly name: string; readonly field: ProtobufField<unknown> }[] = []
   for (const [name, field] of entries) byNumber[field.number] = { name, field }
   const zeros: Readonly<Record<string, unknown>> = Object.fromEntries(entries.map(([name, { zero }]) => [name, zero]))
@@ -64,7 +64,7 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
     },
     decode(bytes, depth = 0) {
       if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'messages nested too deep', offset: 0 })
-      // Not `{ ...zeros }`: all types share this line, and V8 spreads quickly only where it has seen one type.
+      // Avoid `{ ...zeros }`: all message types share this line, and V8 optimizes a spread only if it is monomorphic.
       const value: Record<string, unknown> = Object.assign({}, zeros)
       let gathered: Map<string, Gathering<unknown>> | undefined
       const reader = depth === 0 ? ProtobufReader.outermost(bytes) : new ProtobufReader(bytes)
@@ -97,7 +97,7 @@ interface Single<T> {
   read(reader: ProtobufReader, depth: number): T
 }
 
-/** A field with one value: the last one counts. */
+/** A singular field. If it occurs more than once, the last value wins. */
 function single<T>(number: number, { wire, zero, write, read }: Single<T>): ProtobufField<T> {
   const gather = (): Gathering<T> => {
     let last = zero
@@ -121,7 +121,7 @@ export function text(number: number): ProtobufField<string> {
   })
 }
 
-/** An integer that is never negative: an index, an enumeration. */
+/** An unsigned integer field below 2^53, such as an index or an enum. */
 export function count(number: number): ProtobufField<number> {
   return integer(number, (reader) => reader.uint())
 }
@@ -135,7 +135,7 @@ function integer(number: number, read: (reader: ProtobufReader) => number): Prot
   return single(number, { wire: WIRE.varint, zero: 0, write, read })
 }
 
-/** An integer of 64 bits that is an id, not a number to count with. */
+/** A `uint64` field that needs all 64 bits, such as an ID. */
 export function uint64(number: number): ProtobufField<bigint> {
   return single(number, {
     wire: WIRE.varint,
@@ -155,7 +155,7 @@ export function flag(number: number): ProtobufField<boolean> {
   })
 }
 
-/** A message that is written elsewhere: its bytes, null where it is not there. */
+/** A `bytes` field, or a message that is left encoded. Null if absent. */
 export function encoded(number: number): ProtobufField<Buffer | null> {
   return single<Buffer | null>(number, {
     wire: WIRE.bytes,
@@ -166,12 +166,12 @@ export function encoded(number: number): ProtobufField<Buffer | null> {
 }
 
 function writeNested<T>(writer: ProtobufWriter, number: number, type: ProtobufMessage<T>, value: T): void {
-  const begun = writer.begin(number)
+  writer.begin(number)
   type.write(writer, value)
-  writer.end(begun)
+  writer.end()
 }
 
-/** A message that is written even when it is empty. */
+/** A message field that is written even if it is empty. */
 export function nested<T>(number: number, type: ProtobufMessage<T>): ProtobufField<T> {
   return single(number, {
     wire: WIRE.bytes,
@@ -181,7 +181,7 @@ export function nested<T>(number: number, type: ProtobufMessage<T>): ProtobufFie
   })
 }
 
-/** A message that may not be there. */
+/** A message field that is null if absent. */
 export function optional<T>(number: number, type: ProtobufMessage<T>): ProtobufField<T | null> {
   return single<T | null>(number, {
     wire: WIRE.bytes,
@@ -200,7 +200,7 @@ export function texts(number: number): ProtobufField<readonly string[] | null> {
   )
 }
 
-/** A repeated field of messages of one type. */
+/** A repeated message field. */
 export function messages<T>(number: number, type: ProtobufMessage<T>): ProtobufField<readonly T[] | null> {
   return listOf<T>(
     number,
@@ -209,7 +209,7 @@ export function messages<T>(number: number, type: ProtobufMessage<T>): ProtobufF
   )
 }
 
-/** Messages that are written elsewhere: their bytes. */
+/** A repeated message field whose items are left encoded. */
 export function encodedList(number: number): ProtobufField<readonly Buffer[] | null> {
   return listOf<Buffer>(
     number,
@@ -259,7 +259,7 @@ export function messageMap<T>(number: number, type: ProtobufMessage<T>): Protobu
   })
 }
 
-/** A map is a list of entries {1 key, 2 value}; of two with one key the last counts. */
+/** A map is encoded as repeated entries {1: key, 2: value}. For duplicate keys, the last entry wins. */
 function mapOf<T>(number: number, value: Single<T>): ProtobufField<Values<T>> {
   return {
     number,
@@ -267,10 +267,10 @@ function mapOf<T>(number: number, value: Single<T>): ProtobufField<Values<T>> {
     zero: null,
     write(writer, values) {
       for (const [key, each] of Object.entries(values ?? {})) {
-        const entry = writer.begin(number)
+        writer.begin(number)
         writer.string(1, key)
         value.write(writer, each)
-        writer.end(entry)
+        writer.end()
       }
     },
     gather() {

@@ -194,3 +194,25 @@ test('decode() of damaged messages throws its own errors only', () => {
     }
   }
 })
+
+test('ASCII and multi-byte strings round-trip', () => {
+  for (const text of [
+    '',
+    'key/1',
+    'schlüssel',
+    '鍵',
+    '\u{1f511}',
+    'a'.repeat(63),
+    `${'a'.repeat(63)}ü`,
+    'ü'.repeat(64),
+    'a'.repeat(32),
+    `${'a'.repeat(31)}ü`,
+  ]) {
+    const writer = new ProtobufWriter()
+    writer.string(1, text)
+    const reader = new ProtobufReader(writer.finish())
+    reader.tag()
+    assert.equal(reader.string(), text)
+    assert.equal(reader.tag(), 0)
+  }
+})
