@@ -76,7 +76,7 @@ function Words() {
       </ul>
       <p>
         Text, <span class="soft">secondary text</span>, <span class="wrong">error text</span>,{' '}
-        <span class="doubtful">warning text</span>, <a href="#page">a link</a>, <code>hanse members</code>
+        <span class="doubtful">warning text</span>, <a href="#page">skip to content</a>, <code>hanse members</code>
       </p>
       <p class="summary">
         {HEALTHS.map((health) => (

@@ -17,7 +17,7 @@ export const HTTP_ROUTES = resource('httproutes', 'HTTPRoute')
 export const TCP_ROUTES = resource('tcproutes', 'TCPRoute', 'v1alpha2')
 export const REFERENCE_GRANTS = resource('referencegrants', 'ReferenceGrant', 'v1beta1')
 
-/** A reference to another object. The namespace defaults to that of the referring object. */
+/** A reference to another object. The default namespace is the referring object's. */
 export interface ObjectReference {
   readonly group?: string
   readonly kind?: string

@@ -183,7 +183,7 @@ function shownMetrics(
     : undefined
 }
 
-/** The probes by HTTP and gRPC, each with a port that leads to it without the mesh. */
+/** The HTTP and gRPC probes, each with an exposed port that bypasses mTLS. */
 function probesToMove({ spec }: InjectablePod): readonly MovedProbe[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(keepsRunning)]
   return PROBES.flatMap((probe) => {
