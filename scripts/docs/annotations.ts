@@ -27,7 +27,7 @@ function valuesOf(argument: string, source: string): readonly string[] {
   }
   const list = String.raw`\[[^[\]]*\]`
   const declarations = [
-    String.raw`const ${argument} (?:=|of) ('[^']+'|${list})`,
+    `const ${argument} (?:=|of) ('[^']+'|${list})`,
     String.raw`(${list})\.\w+\(\(${argument}\)`,
     String.raw`\(${argument}: ('[^)]+')\)`,
   ]

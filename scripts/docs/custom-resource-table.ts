@@ -94,7 +94,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
       'upstreamConfig.overrides': ['UpstreamConfig', "Settings for this service's calls to individual upstreams."],
       'upstreamConfig.defaults': ['UpstreamConfig', "Settings for this service's calls to all upstreams."],
       'destination.addresses':
-        'Host names or IP addresses of an external destination, which callers reach through a terminating gateway.',
+        'Host names or IP addresses of an external destination, which callers reach through a terminating gateway. No wildcards. Cannot be combined with `upstreamConfig`.',
       'destination.port': "The external destination's port.",
       maxInboundConnections: 'The maximum number of connections that each sidecar accepts.',
       localConnectTimeoutMs: "The sidecar's timeout for connecting to its application, in milliseconds. Default 5000.",
@@ -298,7 +298,8 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
         'tls.enabled': 'Serves TLS on this listener.',
         services: 'The services to expose. A `tcp` listener has exactly one.',
         'services[].name': 'The service. On an `http` listener, `*` exposes all HTTP services.',
-        'services[].hosts': 'The `Host` headers that select the service. Default `NAME.ingress.*`.',
+        'services[].hosts':
+          'The `Host` headers that select the service. Default `NAME.ingress.*`. Not allowed on a `tcp` listener.',
         'services[].meta': 'Free-form metadata.',
       }),
       defaults: 'Limits for services that do not set their own.',
@@ -370,7 +371,8 @@ export const SHARED_TYPES: Readonly<Record<string, Fields>> = {
   },
   EnvoyExtension: {
     name: 'A [built-in extension](../operating/envoy.md#access-logs-rate-limits-and-extensions), such as `builtin/lua`.',
-    required: 'Whether traffic must fail, instead of bypassing the extension, if the extension cannot be applied.',
+    required:
+      'Closes the affected listener if the extension cannot be applied, so that traffic does not bypass the extension.',
     arguments: "The extension's settings.",
     consulVersion: NO_EFFECT,
     envoyVersion: 'A constraint on the Envoy versions that get the extension, such as `>= 1.39`.',

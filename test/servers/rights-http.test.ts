@@ -6,6 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ROUTE_SECTIONS } from '../../scripts/docs/http-route-table.ts'
+import { servedAs } from '../../scripts/docs/http-routes.ts'
 import { eventually } from '../support/eventually.ts'
 import {
   acl,
@@ -427,5 +429,21 @@ test('every route gives and takes exactly what the rights of the token say', asy
       else if (method !== 'GET') await putTeam(state)
       if (route.startsWith('PUT /v1/agent/') && route !== ENDS_THE_SERVER) await renewLocal()
     })
+  }
+})
+
+/** Converts an ACL rule to a permission such as `service:read`. */
+function permissionOf(rule: string): string {
+  const levels = [...rule.matchAll(/= "(\w+)"/g)].map(([, level]) => level)
+  return `${rule.includes('intentions =') ? 'intention' : rule.split(' ')[0]}:${levels.at(-1)}`
+}
+
+test('the route reference names the permissions that each route requires', () => {
+  const documented = Object.values(ROUTE_SECTIONS).flatMap((routes) => Object.entries(routes))
+  for (const [route, row] of Object.entries(ROWS)) {
+    const [, text = ''] = documented.find(([each]) => servedAs(each) === route)?.[1] ?? []
+    const named = text.replace('intention:read', 'intention:read, implied by service:read')
+    const required = 'open' in row ? ['none'] : row.needs.map(permissionOf)
+    for (const permission of required) assert.ok(named.includes(permission), `${route} requires ${permission}`)
   }
 })
