@@ -55,7 +55,7 @@ for (const release of RELEASES.filter((each) => !supportsEnvoy(each))) {
 
     const refused = await write('db', 'allow')
     assert.equal(refused.status, 409, refused.body.toString())
-    assert.match(refused.body.toString(), /cannot enforce it: ".*" of "dc2" \(an earlier release\)/)
+    assert.match(refused.body.toString(), /cannot enforce it: ".*" in "dc2" \(an earlier release\)/)
     assert.equal((await write('api', 'deny')).status, 200)
     await eventually('the status names the datacenter', async () => {
       const { Problems } = (await dc1.client.json('GET', '/v1/internal/federation-status')) as {

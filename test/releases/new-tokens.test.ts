@@ -1,6 +1,6 @@
 /**
- * Tokens that a primary makes are good at once in its secondaries, whichever of them is of an earlier release, and also right after the
- * root of the mesh was changed: none takes a healthy primary for another one.
+ * ACL tokens created in the primary datacenter are valid in the secondaries immediately, with mixed releases and right after a
+ * CA root rotation. No secondary mistakes its primary for a different datacenter.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -86,14 +86,14 @@ test('a new token is good at once in secondaries, through an upgrade of the prim
   await changeRoot(256)
   await areGood('with another root after it')
 
-  // The way back, as docs/upgrading.md says it.
+  // Roll back as described in docs/upgrading.md.
   await restart({ label: 'back', serverProgram })
   await dc1.client.expect('PUT', '/v1/snapshot', { body: snapshot })
   await isBack()
   await areGood('in the earlier release again')
   await changeRoot(521)
   await areGood('with another root there')
-  // By the root they know the primary again: docs/upgrading.md says so.
+  // Secondaries recognize the primary again by its CA root (see docs/upgrading.md).
   for (const each of secondaries) {
     await eventually(`${each.name} has the root`, async () =>
       assert.equal(await activeRoot(each), await activeRoot(dc1)),

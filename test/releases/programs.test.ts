@@ -1,8 +1,8 @@
 /**
- * Programs of two releases beside each other, as during an upgrade: servers, mesh gateways, sidecars and the command line.
+ * Runs servers, mesh gateways, sidecars and the CLI of two releases together, as during an upgrade.
  *
- * In one datacenter the server is of this release and its proxies are of the earlier one, in the other it is the other way
- * round: so both federate, and a call between services passes all of them.
+ * One datacenter has a current server and earlier proxies, and the other has the opposite, so a cross-datacenter request passes
+ * through every combination.
  */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
@@ -19,7 +19,7 @@ import { RELEASES, unpackRelease } from './released.ts'
 const bed = new TestBed()
 after(() => bed.stop())
 
-/** Registers a service with a sidecar, and starts that. */
+/** Registers a service with a sidecar, and starts the sidecar. */
 async function serve(datacenter: Datacenter, name: string, port: number, upstreams: readonly object[]): Promise<void> {
   const [sidecarPort] = await freePorts(1)
   const sidecar = { Port: sidecarPort, Proxy: { Upstreams: upstreams, MeshGateway: { Mode: 'local' } } }

@@ -1,4 +1,7 @@
-/** A secondary of an earlier release goes on copying in this one, and after a restore: what it holds are copies, not data of its own. */
+/**
+ * An upgraded secondary datacenter keeps replicating, also after a snapshot restore: it treats its stored data as replicated,
+ * not as local.
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -12,7 +15,7 @@ after(() => bed.stop())
 const write = (datacenter: Datacenter, Name: string) =>
   datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name, Protocol: 'http' } })
 
-/** Waits until the entries of a datacenter are these, and none of its problems is about copying. */
+/** Waits until the datacenter has exactly these service-defaults entries. */
 async function holds(datacenter: Datacenter, names: readonly string[]): Promise<void> {
   await eventually(`${datacenter.name} holds ${names}`, async () => {
     const entries = (await datacenter.client.json('GET', '/v1/config/service-defaults')) as { Name: string }[]

@@ -1,4 +1,6 @@
-/** One server of any release, with access control and a certificate authority, on data that outlives it. */
+/**
+ * A single server of any release, with ACLs and a CA, whose data directory survives restarts.
+ */
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,10 +9,10 @@ import { freePorts } from '#local'
 import { eventually } from '../support/eventually.ts'
 import type { Program, Programs } from '../support/programs.ts'
 
-/** The token that may do everything. */
+/** The management token. */
 export const TOKEN = '5f6e1f8a-2f0b-4f2a-9a55-6f0d1c3b2a11'
 
-/** Where a server has its files, and which ports it keeps over restarts and releases. */
+/** A server's directory and ports, which stay the same across restarts and releases. */
 export class Place {
   readonly directory: string
   readonly client: HttpClient
@@ -46,7 +48,7 @@ export class Place {
     return this.client.address
   }
 
-  /** Starts the `hanse` of a release here, and waits until it serves. */
+  /** Starts a server with the given `hanse` command, and waits until it serves requests. */
   async start(programs: Programs, name: string, hanse: string): Promise<Program> {
     const program = programs.start(name, [hanse, 'agent', '-config-file', this.#file])
     await eventually(`${name} leads`, async () => {

@@ -1,4 +1,7 @@
-/** A primary goes back to an earlier release, as docs/upgrading.md says it, and is upgraded again: its secondary follows it all the time. */
+/**
+ * Rolls a primary datacenter back to an earlier release as described in docs/upgrading.md, then upgrades it again. Its
+ * secondary keeps replicating throughout.
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'

@@ -1,17 +1,17 @@
 /**
- * Compares what two releases show of the same data: whatever the earlier one shows must be there in the later one, which may
- * show more.
+ * Compares the API responses of two releases for the same data. The later release must return everything that the earlier one
+ * did, and may add fields.
  */
 
-/** Fields that say when a record was stored, and not what it is. */
+/** Store indexes, which may differ without a change to the record. */
 const OF_THE_STORE = new Set(['CreateIndex', 'ModifyIndex', 'LockIndex'])
 
-/** The answers, or parts of them, that are not there or other than before: "question field: before → now". */
+/** Lists the missing or changed fields, each as "path field: before → now". */
 export function missing(before: ReadonlyMap<string, unknown>, now: ReadonlyMap<string, unknown>): string[] {
   return [...before].flatMap(([question, answer]) => differences(question, answer, now.get(question)))
 }
 
-/** The first probe of a check comes at a moment of chance, maybe only after the upgrade. */
+/** A check's first run has a random delay, so it may happen only after the upgrade. */
 const isUnprobed = (field: string, value: unknown): boolean => field === 'Output' && value === ''
 
 function differences(place: string, before: unknown, now: unknown): string[] {
