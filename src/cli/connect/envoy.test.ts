@@ -87,7 +87,7 @@ test('TLS is spoken where only its port is open, with a CA or not at all', async
     rmSync(folder, { recursive: true })
   }
   const closed = { 'GET /v1/agent/self': { body: { ...SELF, xDS: { Ports: { Plaintext: -1, TLS: -1 } } } } }
-  assert.match((await bootstrap(['-sidecar-for', 'web'], closed)).stderr, /has no gRPC port open.*\nhint: .*ports.grpc/)
+  assert.match((await bootstrap(['-sidecar-for', 'web'], closed)).stderr, /has no open gRPC port.*\nhint: .*ports.grpc/)
 })
 
 test('a gateway is registered with its addresses, and says where it is ready', async () => {
